@@ -93,7 +93,7 @@ function toSections({ declaration, rows, level }: Table, common: ReadonlyMap<str
 function describeCommonGroup(parts: readonly Row[], { title, rows }: Table, link: string): string {
   const types = new Map(rows.map((row) => [ownNameOf(row), takenBy(row.field)]));
   const defaults = parts
-    .filter(({ field }) => field.traits.usual !== undefined)
+    .filter(({ field }) => field.traits.defaultValue !== undefined)
     .map(({ name, field }) => {
       const { takes, fallback } = describeField(field);
       return `${toCode(name)} defaults to ${fallback}${takes === types.get(name) ? '' : ` (${takes})`}`;
@@ -151,9 +151,9 @@ export function withDefault(description: string, fallback: string): string {
 /** What a table says of a field. `fallback` is its default. */
 export function describeField(field: Field): Readonly<Record<'takes' | 'fallback' | 'meaning', string>> {
   const [meaning = '', told] = (field.traits.doc ?? field.traits.about ?? '').split(/\s*@defaultValue\s+/);
-  const usual = usualOf(field, true);
-  const shown = typeof usual === 'string' ? usual : JSON.stringify(usual);
-  const declared = usual === undefined || /^(?:\{\}|\[\])$/.test(shown) ? '' : toCode(shown);
+  const defaultValue = usualOf(field, true);
+  const shown = typeof defaultValue === 'string' ? defaultValue : JSON.stringify(defaultValue);
+  const declared = defaultValue === undefined || /^(?:\{\}|\[\])$/.test(shown) ? '' : toCode(shown);
   return { takes: takenBy(field), fallback: field.traits.required === true ? 'required' : (told ?? declared), meaning };
 }
 
@@ -176,8 +176,8 @@ function rangeOf(field: Field): string {
   const form = formOf(field);
   if (form.kind !== 'duration' && form.kind !== 'size' && form.kind !== 'count' && form.kind !== 'number') return '';
   const show = { duration: durationToText, size: sizeToText, count: String, number: String }[form.kind];
-  if (form.most < Number.MAX_SAFE_INTEGER) return `, ${show(form.least)} to ${show(form.most)}`;
-  return form.least > 1 ? `, at least ${show(form.least)}` : '';
+  if (form.max < Number.MAX_SAFE_INTEGER) return `, ${show(form.min)} to ${show(form.max)}`;
+  return form.min > 1 ? `, at least ${show(form.min)}` : '';
 }
 
 /** A free-form field declares its type only in the wording of its errors, such as `a list of steps with times`. */

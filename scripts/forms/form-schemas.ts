@@ -73,11 +73,11 @@ class PartWriter {
     for (const [long, field] of Object.entries(shape).filter(([, one]) => isData(one))) {
       const name = unitNameOf(shape, long, field) ?? long;
       const aliases = [...(name === long ? [] : [long]), ...(field.traits.aliases ?? [])];
-      const [description, usual] = [descriptionOf(field), usualOf(field, true)];
+      const [description, defaultValue] = [descriptionOf(field), usualOf(field, true)];
       const schema = {
         ...this.write(field, `${place}.${name}`),
         ...(description !== '' && { description }),
-        ...(usual !== undefined && { default: usual }),
+        ...(defaultValue !== undefined && { default: defaultValue }),
         ...(aliases.length > 0 && { aliases }),
         ...(field.traits.isOld === true && { deprecated: true }),
       };
@@ -126,10 +126,10 @@ function leafToSchema(form: LeafForm, field: Field, place: string): FormSchema {
   return kind === 'path' && form.takesPem ? { type: 'string', format: 'pem' } : { type: 'string' };
 }
 
-function rangeToLimits({ least, most }: Range): FormSchema {
+function rangeToLimits({ min, max }: Range): FormSchema {
   return {
-    ...(least > -Number.MAX_SAFE_INTEGER && { minimum: least }),
-    ...(most < Number.MAX_SAFE_INTEGER && { maximum: most }),
+    ...(min > -Number.MAX_SAFE_INTEGER && { minimum: min }),
+    ...(max < Number.MAX_SAFE_INTEGER && { maximum: max }),
   };
 }
 

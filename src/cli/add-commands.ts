@@ -23,7 +23,7 @@ export const commonFlags = {
   timeoutMs: flag(
     '--timeout <TIME>',
     'timeout for connecting to the node and for its responses',
-    duration({ usual: '10s' }),
+    duration({ defaultValue: '10s' }),
   ),
   json,
 };
@@ -100,7 +100,7 @@ function addCommand(parser: Parser, command: Command, context: CommandContext): 
 const bareUnits = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
 
 function toOption(field: Field): Option {
-  const { flag: spelling = '', about = '', usual, required = false } = field.traits;
+  const { flag: spelling = '', about = '', defaultValue, required = false } = field.traits;
   const form = formOf(field);
   const unit = form.kind === 'duration' ? bareUnits[form.bare ?? 'ms'] : '';
   const option = new Option(spelling, about + unit).makeOptionMandatory(required);
@@ -109,14 +109,16 @@ function toOption(field: Field): Option {
     return option.argParser((word, before: readonly string[] | undefined) => [...(before ?? []), word]);
   }
   if (form.kind === 'choice') option.choices(form.words.map(String));
-  return typeof usual === 'string' || typeof usual === 'number' ? option.default(String(usual)) : option;
+  return typeof defaultValue === 'string' || typeof defaultValue === 'number'
+    ? option.default(String(defaultValue))
+    : option;
 }
 
 function readFlags<S extends Shape>(shape: S, flags: Readonly<Record<string, unknown>>): ResolvedShape<S>;
 function readFlags(shape: Shape, flags: Readonly<Record<string, unknown>>): object {
   const values = Object.entries(shape).flatMap(([name, field]) => {
     const option = toOption(field);
-    const given = flags[option.attributeName()] ?? field.traits.usual;
+    const given = flags[option.attributeName()] ?? field.traits.defaultValue;
     return given === undefined ? [] : [[name, readFlag(field, option, given)]];
   });
   return Object.fromEntries(values);

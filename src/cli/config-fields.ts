@@ -101,7 +101,7 @@ export const commandFields = fields({
   }),
   /** Users of the console with their passwords. */
   httpUsers: map(secret({ expected: 'a password' }), {
-    usual: {},
+    defaultValue: {},
     flag: '--http-user <NAME=PASSWORD>',
     variable: 'SCALEBUS_HTTP_USERS',
     about: 'user of --http; SCALEBUS_HTTP_USERS is safer',
@@ -147,10 +147,15 @@ export const commandFields = fields({
     about: 'model of a product, for checking its values',
   }),
   /** Rule files to run. */
-  rules: list(path(), { usual: [], flag: '--rule <FILE>', variable: 'SCALEBUS_RULES', about: 'rule file to run' }),
+  rules: list(path(), {
+    defaultValue: [],
+    flag: '--rule <FILE>',
+    variable: 'SCALEBUS_RULES',
+    about: 'rule file to run',
+  }),
   /** JavaScript modules with services, rule steps or a device protocol. */
   load: list(path(), {
-    usual: [],
+    defaultValue: [],
     flag: '--load <FILE>',
     variable: 'SCALEBUS_LOAD',
     about: 'JavaScript module with services, rule steps or a device protocol',

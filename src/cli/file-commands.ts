@@ -29,7 +29,7 @@ export const fileCommands = [
     flags: fields({
       as: choice(fileTypes, { flag: '--as <TYPE>', about: 'file type; detected from the fields by default' }),
       load: list(path(), {
-        usual: [],
+        defaultValue: [],
         flag: '--load <FILE>',
         about: 'module with steps and functions of rules; can be repeated',
       }),

@@ -43,7 +43,7 @@ export function mayHoldSecret(text: string): boolean {
 export function expectedOf(field: Field): string {
   if (field.traits.expected !== undefined) return field.traits.expected;
   const form = formOf(field);
-  if ('least' in form) return expectedInRange(form);
+  if ('min' in form) return expectedInRange(form);
   if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
   if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
   if (form.kind === 'group') {
@@ -70,12 +70,12 @@ const plainWords = {
   map: 'an object of names and values',
 };
 
-function expectedInRange(form: Extract<Field['form'], { readonly least: number }>): string {
-  const { kind, least } = form;
-  const most = 'most' in form && form.most < Number.MAX_SAFE_INTEGER ? form.most : undefined;
+function expectedInRange(form: Extract<Field['form'], { readonly min: number }>): string {
+  const { kind, min } = form;
+  const max = 'max' in form && form.max < Number.MAX_SAFE_INTEGER ? form.max : undefined;
   const range = (lowest: number, show: (limit: number) => string = String, unit = ''): string => {
-    if (most !== undefined) return ` from ${show(least)} to ${show(most)}${unit}`;
-    return least > lowest ? ` of at least ${show(least)}${unit}` : '';
+    if (max !== undefined) return ` from ${show(min)} to ${show(max)}${unit}`;
+    return min > lowest ? ` of at least ${show(min)}${unit}` : '';
   };
   if (kind === 'count') return `an integer${range(Number.MIN_SAFE_INTEGER)}`;
   if (kind === 'number') return `a number${range(-Number.MAX_VALUE)}`;

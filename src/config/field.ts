@@ -1,7 +1,7 @@
 import type { BareUnit, Duration, Size } from './units.js';
 
-/** Whether a field is required, has a default (`usual`), or is optional. */
-export type Presence = 'required' | 'usual' | 'optional';
+/** Whether a field is required, has a default (`defaultValue`), or is optional. */
+export type Presence = 'required' | 'defaulted' | 'optional';
 
 /**
  * The declaration of one configuration value. `In` is the type that a program passes, and `Out` is the type after
@@ -35,7 +35,7 @@ export type Resolved<F extends Field> = NonNullable<F['types']>['resolved'];
 /** The options that every kind of field accepts. */
 export interface Traits<In = unknown> {
   /** The default value, in the form that a program would pass. */
-  readonly usual?: In;
+  readonly defaultValue?: In;
   /** The field must be given. */
   readonly required?: boolean;
   /** Older names of the field, which are accepted but not documented. */
@@ -79,8 +79,8 @@ export interface Traits<In = unknown> {
 
 /** The lowest and the highest value that is allowed. */
 export interface Range {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 }
 
 /** The form of a field that has no nested fields. */
@@ -91,7 +91,7 @@ export type LeafForm =
   | ({ readonly kind: 'count' | 'number' | 'size' } & Range)
   | ({ readonly kind: 'duration'; readonly bare: BareUnit | undefined; readonly hasFractions: boolean } & Range)
   | { readonly kind: 'choice'; readonly words: readonly (string | number | boolean)[] }
-  | { readonly kind: 'secret'; readonly least: number; readonly isLate: boolean }
+  | { readonly kind: 'secret'; readonly min: number; readonly isLate: boolean }
   | { readonly kind: 'data' }
   | { readonly kind: 'code'; readonly holds: (value: unknown) => boolean };
 
@@ -99,7 +99,7 @@ export type LeafForm =
 export type Form =
   | LeafForm
   | ({ readonly kind: 'list'; readonly item: Field; readonly single: boolean | 'commas' } & Range)
-  | { readonly kind: 'map'; readonly item: Field; readonly most?: number }
+  | { readonly kind: 'map'; readonly item: Field; readonly max?: number }
   | { readonly kind: 'group'; readonly shape: Shape }
   | { readonly kind: 'union'; readonly tag: string; readonly groups: Readonly<Record<string, Group>> }
   | { readonly kind: 'either'; readonly choices: readonly Field[] }
@@ -109,8 +109,8 @@ export type Form =
 /** The presence that these traits declare. */
 export type PresenceOf<T> = T extends { readonly required: true }
   ? 'required'
-  : T extends { readonly usual: unknown }
-    ? 'usual'
+  : T extends { readonly defaultValue: unknown }
+    ? 'defaulted'
     : 'optional';
 
 /** The presence of a field. */

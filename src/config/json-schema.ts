@@ -30,13 +30,13 @@ export interface SchemaPlace {
 export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new Map() }: SchemaPlace): JsonSchema {
   const form = formOf(field);
   const description = descriptionOf(field);
-  const usual = usualOf(field, isFile);
+  const defaultValue = usualOf(field, isFile);
   const known = outer.get(form);
   const place = { isFile, pointer, outer: new Map([...outer, [form, pointer]]) };
   return {
     ...(description === '' ? {} : { description }),
     ...(known === undefined ? formToSchema(form, place) : { $ref: known }),
-    ...(usual === undefined ? {} : { default: usual }),
+    ...(defaultValue === undefined ? {} : { default: defaultValue }),
     ...(field.traits.isOld === true ? { deprecated: true } : {}),
   };
 }
@@ -48,12 +48,12 @@ export function descriptionOf({ traits: { doc, about } }: Field): string {
 
 /** Returns the default of a field. With `hasUnits`, a duration or size is formatted with its unit. */
 export function usualOf(field: Field, hasUnits: boolean): unknown {
-  const { usual } = field.traits;
+  const { defaultValue } = field.traits;
   const form = formOf(field);
   if (form.kind === 'group') return undefined;
-  if (!hasUnits || typeof usual !== 'number') return usual;
-  if (form.kind === 'duration') return durationToText(form.bare === 's' ? usual * 1000 : usual);
-  return form.kind === 'size' && usual % 1024 === 0 ? sizeToText(usual) : usual;
+  if (!hasUnits || typeof defaultValue !== 'number') return defaultValue;
+  if (form.kind === 'duration') return durationToText(form.bare === 's' ? defaultValue * 1000 : defaultValue);
+  return form.kind === 'size' && defaultValue % 1024 === 0 ? sizeToText(defaultValue) : defaultValue;
 }
 
 type Place = Required<SchemaPlace>;
@@ -63,7 +63,7 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
   if (form.kind === 'lazy') return fieldToSchema(form.get(), place);
   if (form.kind === 'group') return groupToSchema(form.shape, place);
   if (form.kind === 'map') {
-    const limit = form.most === undefined ? {} : { maxProperties: form.most };
+    const limit = form.max === undefined ? {} : { maxProperties: form.max };
     return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')), ...limit };
   }
   if (form.kind === 'either') {
@@ -155,7 +155,7 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
   if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
     const withUnit = { type: 'string', pattern: `${numberText} ?[A-Za-z]+$` };
-    return form.least > 0 ? withUnit : { anyOf: [withUnit, { enum: listBareTimes(form.least) }] };
+    return form.min > 0 ? withUnit : { anyOf: [withUnit, { enum: listBareTimes(form.min) }] };
   }
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
@@ -174,6 +174,6 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
 }
 
 /** Returns the durations that need no unit: 0, and -1 (no limit) if the field allows it. */
-function listBareTimes(least: number): readonly (number | string)[] {
-  return least < 0 ? [0, '0', -1] : [0, '0'];
+function listBareTimes(min: number): readonly (number | string)[] {
+  return min < 0 ? [0, '0', -1] : [0, '0'];
 }

@@ -21,8 +21,8 @@ import { type BareUnit, type Duration, findDurationMs, findSizeBytes, type Size 
 type Only<T, Known> = T & Readonly<Record<Exclude<keyof T, keyof Known>, never>>;
 
 interface Limited<In, Limit = number> extends Traits<In> {
-  readonly least?: Limit;
-  readonly most?: Limit;
+  readonly min?: Limit;
+  readonly max?: Limit;
 }
 
 interface TextTraits extends Limited<string> {
@@ -46,14 +46,14 @@ interface ListTraits<Item> extends Limited<readonly Item[]> {
 
 interface MapTraits<Item> extends Traits<Readonly<Record<string, Item>>> {
   /** Maximum number of entries. */
-  readonly most?: number;
+  readonly max?: number;
 }
 
 const noLimit = Number.MAX_SAFE_INTEGER;
 
 /**
  * A group of named fields, which may be written in camelCase or snake_case. An omitted nested group gets its defaults
- * only with `usual: {}`.
+ * only with `defaultValue: {}`.
  */
 export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = Traits<never>>(
   shape: S,
@@ -63,8 +63,8 @@ export function fields<S extends Shape, const T extends Traits<GivenShape<S>> = 
 }
 
 /**
- * A string, exactly as it was written: `0123` keeps its zero. `least` and `most` count characters. It may be empty only
- * with `least: 0`.
+ * A string, exactly as it was written: `0123` keeps its zero. `min` and `max` count characters. It may be empty only
+ * with `min: 0`.
  */
 export function text<const T extends TextTraits = Traits<never>>(
   traits?: Only<T, TextTraits>,
@@ -79,7 +79,7 @@ export function name<const T extends Traits<string> = Traits<never>>(
   return { form: { kind: 'name' }, traits: traits ?? {} };
 }
 
-/** An integer. The minimum is 1 unless `least` is given. */
+/** An integer. The minimum is 1 unless `min` is given. */
 export function count<const T extends Limited<number> = Traits<never>>(
   traits?: Only<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
@@ -90,8 +90,8 @@ export function count<const T extends Limited<number> = Traits<never>>(
 export function number<const T extends Limited<number> = Traits<never>>(
   traits?: Only<T, Limited<number>>,
 ): Field<number, number, PresenceOf<T>> {
-  const { least = -Number.MAX_VALUE, most = Number.MAX_VALUE }: Limited<number> = traits ?? {};
-  return { form: { kind: 'number', least, most }, traits: traits ?? {} };
+  const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE }: Limited<number> = traits ?? {};
+  return { form: { kind: 'number', min, max }, traits: traits ?? {} };
 }
 
 /** True or false. */
@@ -110,7 +110,7 @@ export function choice<const Word extends string | number | boolean, const T ext
 }
 
 /**
- * A duration, read as milliseconds. The minimum is 1 unless `least` is given. A field `drainMs` can also be written as
+ * A duration, read as milliseconds. The minimum is 1 unless `min` is given. A field `drainMs` can also be written as
  * `drain: 5s`.
  */
 export function duration<const T extends DurationTraits = Traits<never>>(
@@ -128,7 +128,7 @@ export function duration<const T extends DurationTraits = Traits<never>>(
 }
 
 /**
- * A size, read as bytes. The minimum is 1 unless `least` is given. A field `packetBytesMax` can also be written as
+ * A size, read as bytes. The minimum is 1 unless `min` is given. A field `packetBytesMax` can also be written as
  * `packetMax: 1MiB`.
  */
 export function size<const T extends Limited<number | Size, number | Size> = Traits<never>>(
@@ -162,17 +162,17 @@ export function address<const T extends Traits<string> = Traits<never>>(
  * A string that errors never show. Files may use `${NAME}`, `{ env: NAME }` or `!file`, which are resolved when the
  * field is read.
  */
-export function secret<const T extends Omit<Limited<string>, 'most'> = Traits<never>>(
-  traits?: Only<T, Omit<Limited<string>, 'most'>>,
+export function secret<const T extends Omit<Limited<string>, 'max'> = Traits<never>>(
+  traits?: Only<T, Omit<Limited<string>, 'max'>>,
 ): Field<string, string, PresenceOf<T>> {
-  return { form: { kind: 'secret', least: traits?.least ?? 1, isLate: false }, traits: traits ?? {} };
+  return { form: { kind: 'secret', min: traits?.min ?? 1, isLate: false }, traits: traits ?? {} };
 }
 
 /** A secret that is resolved at each use, so that it can change while the node runs. It also takes `{ file: NAME }`. */
 export function lateSecret<const T extends Traits<string> = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<string | { readonly env: string } | { readonly file: string }, LateSecret, PresenceOf<T>> {
-  return { form: { kind: 'secret', least: 0, isLate: true }, traits: traits ?? {} };
+  return { form: { kind: 'secret', min: 0, isLate: true }, traits: traits ?? {} };
 }
 
 /** Arbitrary user data, which is passed on unchanged. */
@@ -205,7 +205,7 @@ export function bytes(): Field<Uint8Array, Uint8Array, 'optional'> {
   return code('a Uint8Array', (value) => value instanceof Uint8Array);
 }
 
-/** A list. `least` and `most` count its items. */
+/** A list. `min` and `max` count its items. */
 export function list<Item extends Field, const T extends ListTraits<Given<Item>> = Traits<never>>(
   item: Item,
   traits?: Only<T, ListTraits<unknown>>,
@@ -222,7 +222,7 @@ export function map<Item extends Field, const T extends MapTraits<Given<Item>> =
   item: Item,
   traits?: Only<T, MapTraits<unknown>>,
 ): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
-  const limit = traits?.most === undefined ? {} : { most: traits.most };
+  const limit = traits?.max === undefined ? {} : { max: traits.max };
   return { form: { kind: 'map', item, ...limit }, traits: traits ?? {} };
 }
 
@@ -283,5 +283,5 @@ function rangeOf(
 ): Range {
   const toNumber = (limit: number | string): number =>
     typeof limit === 'number' ? limit : (find(limit) ?? Number.NaN);
-  return { least: toNumber(traits?.least ?? lowest), most: toNumber(traits?.most ?? noLimit) };
+  return { min: toNumber(traits?.min ?? lowest), max: toNumber(traits?.max ?? noLimit) };
 }

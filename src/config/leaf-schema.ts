@@ -33,14 +33,14 @@ export function schemaOf(form: LeafForm): GenericSchema {
 function createSchema(form: LeafForm): GenericSchema {
   switch (form.kind) {
     case 'text': {
-      const text = pipe(string(), minLength(form.least), maxLength(form.most));
+      const text = pipe(string(), minLength(form.min), maxLength(form.max));
       return form.pattern === undefined ? text : pipe(text, regex(form.pattern));
     }
     case 'name':
     case 'path':
       return pipe(string(), minLength(1));
     case 'secret':
-      return pipe(string(), minLength(form.least));
+      return pipe(string(), minLength(form.min));
     case 'address':
       return pipe(
         string(),
@@ -64,6 +64,6 @@ function createSchema(form: LeafForm): GenericSchema {
 }
 
 function createAmount(form: LeafForm & Range): GenericSchema {
-  const amount = pipe(number(), minValue(form.least), maxValue(form.most));
+  const amount = pipe(number(), minValue(form.min), maxValue(form.max));
   return form.kind === 'number' || (form.kind === 'duration' && form.hasFractions) ? amount : pipe(amount, integer());
 }

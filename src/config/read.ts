@@ -85,11 +85,11 @@ function readForm(field: Field, reading: Reading): unknown {
   return form.kind === 'map' ? readMap(field, form, reading) : readLeaf(field, form, reading);
 }
 
-function readMap(field: Field, { item, most = Infinity }: Form & { kind: 'map' }, reading: Reading): unknown {
+function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' }, reading: Reading): unknown {
   const { value } = reading;
   if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, reading, 'type');
   const names = Object.keys(value);
-  if (names.length > most) return report(reading, `give at most ${most} names, not ${names.length}`);
+  if (names.length > max) return report(reading, `give at most ${max} names, not ${names.length}`);
   const entries = readEach(names, reading, (name): [string, unknown] => {
     const part = stepInto(reading, name);
     // A tag may be empty, or be the word `null`.
@@ -186,10 +186,10 @@ function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, gro
 }
 
 function readMissing(field: Field, name: string, group: Reading): unknown {
-  const { usual, required } = field.traits;
+  const { defaultValue, required } = field.traits;
   if (required === true) return report(stepInto(group, name), `it is missing; give ${expectedOf(field)}`);
-  if (usual === undefined || group.options.withoutDefaults === true) return undefined;
-  return readValue(field, { ...stepInto(group, name), value: usual, typed: undefined, options: {} });
+  if (defaultValue === undefined || group.options.withoutDefaults === true) return undefined;
+  return readValue(field, { ...stepInto(group, name), value: defaultValue, typed: undefined, options: {} });
 }
 
 /** One way to write the name of a field. */
@@ -248,10 +248,10 @@ function unknownFault(shape: Shape, key: string, { value, path, options }: Readi
   return fault(`${owner === '' ? '' : `${owner}.`}${shown}: there is no such field; ${todo}`);
 }
 
-function readList(field: Field, { item, single, least, most }: Form & { kind: 'list' }, reading: Reading): unknown {
+function readList(field: Field, { item, single, min, max }: Form & { kind: 'list' }, reading: Reading): unknown {
   const { value, path, options, faults } = reading;
   const readItems = <Item>(items: readonly Item[], toReading: (one: Item, index: number) => Reading): unknown =>
-    items.length >= least && items.length <= most
+    items.length >= min && items.length <= max
       ? readEach(items, reading, (one, index) => readValue(item, toReading(one, index)))
       : report(reading, `give ${expectedOf(field)}, not ${items.length} items`);
   if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(reading, index));

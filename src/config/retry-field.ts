@@ -14,7 +14,7 @@ export interface RetryDefaults {
   readonly attemptsMax?: number;
 }
 
-type Pause = Field<number | Duration, number, 'usual'>;
+type Pause = Field<number | Duration, number, 'defaulted'>;
 
 /** The standard field for a retry policy: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
 export function retry({
@@ -22,14 +22,17 @@ export function retry({
   backoff,
   backoffMax,
   attemptsMax = 1_000_000,
-}: RetryDefaults): Group<{ attempts: Field<number, number, 'usual'>; backoffMs: Pause; backoffMaxMs: Pause }, 'usual'> {
+}: RetryDefaults): Group<
+  { attempts: Field<number, number, 'defaulted'>; backoffMs: Pause; backoffMaxMs: Pause },
+  'defaulted'
+> {
   const shape = {
     /** Maximum number of attempts, including the first. */
-    attempts: count({ usual: attempts, most: attemptsMax }),
+    attempts: count({ defaultValue: attempts, max: attemptsMax }),
     /** Delay after the first failure. It doubles with each further failure. */
-    backoffMs: duration({ usual: backoff, most: '1d' }),
+    backoffMs: duration({ defaultValue: backoff, max: '1d' }),
     /** Maximum delay between attempts. */
-    backoffMaxMs: duration({ usual: backoffMax, most: '1d' }),
+    backoffMaxMs: duration({ defaultValue: backoffMax, max: '1d' }),
   };
-  return fields(shape, { usual: {} });
+  return fields(shape, { defaultValue: {} });
 }

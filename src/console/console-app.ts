@@ -74,7 +74,7 @@ export interface ConsoleParts extends GuardParts {
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
 
 /** The query parameters that every endpoint accepts for its calls to other nodes. */
-const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
+const everyQuery = { timeoutMs: duration({ max: waitMaxMs }) };
 /** Maximum body size for a client that has not logged in. */
 const loginBytesMax = 16 * 1024;
 /** Interval at which the login of a live viewer is checked again, in case it has ended without a notification. */
@@ -319,7 +319,8 @@ export class ConsoleApp {
       record: (change, kind) => audit.record({ ...caller.author, from: request.from, ...change }, kind),
       caller,
       options,
-      invoke: (wire, input, usual) => ask(node.rpc, wire, input, withTrace({ ...usual, ...options() }, trace)),
+      invoke: (wire, input, defaultValue) =>
+        ask(node.rpc, wire, input, withTrace({ ...defaultValue, ...options() }, trace)),
       body: () => readJson(request),
       // The IETF draft puts the key in quotes, and most clients do not.
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),

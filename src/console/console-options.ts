@@ -56,7 +56,7 @@ export const consoleFields = fields({
   /** Identifies the user from the request headers. If it returns `undefined`, the console asks for a password. */
   authenticate: callback<ConsoleAuthenticate>(),
   /** Interval at which `authenticate` or `login` is called again for the user of live data or a WebSocket. @defaultValue 1s */
-  recheckMs: duration({ least: 100, most: '10s' }),
+  recheckMs: duration({ min: 100, max: '10s' }),
   /** Lets the users of an OpenID Connect provider log in, with the roles that their claims map to. */
   oidc: oidcFields,
   /** Origins whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
@@ -70,7 +70,7 @@ export const consoleFields = fields({
   /** Addresses or ranges of proxies, such as `10.0.0.0/8`. Their header `X-Forwarded-For` names the client, for limits and the audit log. @defaultValue none */
   trustedProxies: proxiesField,
   /** Maximum number of concurrent WebSocket clients. @defaultValue 10000 */
-  socketsMax: count({ least: 0, most: 1_000_000 }),
+  socketsMax: count({ min: 0, max: 1_000_000 }),
   /** The certificate and key, which enable HTTPS. */
   tls: either([serverTls, ownTls], { expected: '{ cert, key } with PEM strings or paths' }),
 });

@@ -128,7 +128,7 @@ export const operations = [
       method: required('the method'),
       input: required('its input in the codec of the cluster, as Base64'),
       node: optional('the node that is called; any by default'),
-      timeoutMs: optional('time until it fails', duration({ least: 0, most: waitMaxMs })),
+      timeoutMs: optional('time until it fails', duration({ min: 0, max: waitMaxMs })),
       isStream: optional('the answer is server-sent events', boolean()),
     }),
     http: 'POST /api/relay',

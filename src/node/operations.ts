@@ -47,10 +47,10 @@ const aboutTopic = fields({ topic, node: optional('the node that would publish i
 const event = { topic, value: optional('any value', data()) };
 const request = fields({
   ...event,
-  timeoutMs: optional('time until it fails; 10s by default', duration({ least: 0 })),
+  timeoutMs: optional('time until it fails; 10s by default', duration({ min: 0 })),
 });
 const countMax = flag('--count <N>', 'stop after N events', aboveZero);
-const share = number({ least: Number.MIN_VALUE, most: 1, usual: 1, expected: 'a number above 0, up to 1' });
+const share = number({ min: Number.MIN_VALUE, max: 1, defaultValue: 1, expected: 'a number above 0, up to 1' });
 
 /** The operations and commands for members, services and the bus. */
 export const operations = [
@@ -101,11 +101,11 @@ export const operations = [
       group: flag('--group <NAME>', 'share the events with the other subscribers of this group'),
       record: flag('--record <FILE>', 'also add the events to this file, for a replay by "rule try"'),
     }),
-    run: (work, { pattern, countMax: most, record, ...options }) => {
+    run: (work, { pattern, countMax: max, record, ...options }) => {
       const { guest, terminal } = work;
       const events = guest.subscribe(pattern, { ...options, signal: terminal.signal });
       terminal.note(`subscribing at ${guest.host.name} to ${pattern.join(', ')}; Ctrl-C ends it`);
-      return printEvents(work, record === undefined ? events : recordEvents(events, record, terminal.clock), most);
+      return printEvents(work, record === undefined ? events : recordEvents(events, record, terminal.clock), max);
     },
   }),
   defineCommand({
@@ -115,12 +115,12 @@ export const operations = [
       countMax,
       sample: flag('--sample <SHARE>', 'fraction of the events to print, above 0 and at most 1', share),
     }),
-    run: (work, { pattern, countMax: most, sample }) => {
+    run: (work, { pattern, countMax: max, sample }) => {
       const { guest, terminal } = work;
       const events = guest.tap(pattern, { sample, signal: terminal.signal });
       const part = sample === 1 ? '' : `${sample * 100} % of `;
       terminal.note(`showing ${part}the events of ${pattern} at ${guest.host.name}; Ctrl-C ends it`);
-      return printEvents(work, events, most);
+      return printEvents(work, events, max);
     },
   }),
   defineOperation({
@@ -291,10 +291,10 @@ export const operations = [
     http: 'GET /api/audit',
     right: ['view', 'audit'],
     answer: async ({ search = '', limit: wanted }, { node, options }) => {
-      const most = countRows(wanted);
-      const { answers, missing } = await askEach(node.rpc, nodeWires.audit, { search, limit: most + 1 }, options());
+      const max = countRows(wanted);
+      const { answers, missing } = await askEach(node.rpc, nodeWires.audit, { search, limit: max + 1 }, options());
       const rows = answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
-      return { rows: rows.slice(0, most), hasMore: rows.length > most, missing };
+      return { rows: rows.slice(0, max), hasMore: rows.length > max, missing };
     },
   }),
   defineGroup('log', 'control the logs of running nodes'),
@@ -340,13 +340,13 @@ export const operations = [
 async function printEvents(
   { print }: Work,
   events: AsyncIterable<BusEvent> | readonly BusEvent[],
-  most?: number,
+  max?: number,
 ): Promise<void> {
   let count = 0;
   for await (const one of events) {
     print(one, eventToLine(one));
     count += 1;
-    if (count === most) return;
+    if (count === max) return;
   }
 }
 

@@ -28,8 +28,8 @@ import { parseYaml } from '../../src/config/yaml.js';
 import { ClusterError, withoutCode } from '../../src/base/errors.js';
 
 const sample = fields({
-  slots: count({ usual: 256, most: 16_384 }),
-  drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
+  slots: count({ defaultValue: 256, max: 16_384 }),
+  drainMs: duration({ defaultValue: '5s', min: 0, max: '10m' }),
   age: duration({ bare: 's' }),
   packetBytesMax: size(),
   queueMax: count(),
@@ -38,7 +38,7 @@ const sample = fields({
   isOn: boolean(),
   mode: choice(['fast', 'safe']),
   aclFile: path(),
-  key: secret({ least: 4 }),
+  key: secret({ min: 4 }),
   token: lateSecret(),
   tags: map(text()),
   hook: callback<() => void>(),
@@ -99,7 +99,7 @@ describe('the reader of declared options in code', () => {
   });
 
   it('reads and validates inherited fields, but not those of Object.prototype', () => {
-    const group = fields({ slots: count({ usual: 1 }), waitMs: duration(), constructor: text() });
+    const group = fields({ slots: count({ defaultValue: 1 }), waitMs: duration(), constructor: text() });
     class Settings {
       get slots(): number {
         return 3;
@@ -259,7 +259,7 @@ describe('the JSON Schema of declared options', () => {
 
   it('accepts a bare number as a duration only where the reader does', () => {
     const times = fields({
-      drainMs: duration({ least: 0 }),
+      drainMs: duration({ min: 0 }),
       late: duration({ bare: 'refused' }),
       age: sample.shape.age,
     });
@@ -288,9 +288,9 @@ describe('reading very large inputs', () => {
 
   it('checks the size of a list or a map before it reads any entry', () => {
     const never = converted(text(), () => assert.fail('it was read'));
-    assert.throws(() => read(list(never, { most: 10 }), many), /^[^\n]*not 2000 items$/);
-    assert.throws(() => read(map(never, { most: 10 }), wide), /^[^\n]*at most 10 names, not 2000$/);
-    assert.deepEqual(read(map(text(), { most: 2000 }), wide), wide);
+    assert.throws(() => read(list(never, { max: 10 }), many), /^[^\n]*not 2000 items$/);
+    assert.throws(() => read(map(never, { max: 10 }), wide), /^[^\n]*at most 10 names, not 2000$/);
+    assert.deepEqual(read(map(text(), { max: 2000 }), wide), wide);
   });
 
   it('stops after a hundred errors in a list, a map or a group', () => {

@@ -9,7 +9,7 @@ export const importCommands = [
     summary: 'convert the config of another system, such as mosquitto.conf, and report what is left out',
     flags: fields({
       as: flag('--as <FORMAT>', 'file format, mosquitto or nanomq; detected from the name and content by default'),
-      out: flag('--out <DIR>', 'output directory', path({ usual: '.' })),
+      out: flag('--out <DIR>', 'output directory', path({ defaultValue: '.' })),
       force: flag('--force', 'overwrite existing files', toggle),
       json,
     }),
@@ -28,7 +28,7 @@ export const importCommands = [
       quietMs: flag(
         '--quiet-time <TIME>',
         'assume that a broker has sent everything after this idle time',
-        duration({ usual: '2s' }),
+        duration({ defaultValue: '2s' }),
       ),
       json,
     }),

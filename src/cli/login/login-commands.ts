@@ -39,7 +39,7 @@ export const loginCommands: readonly Entry[] = [
     summary: 'log in at a console, so that commands need no key; the password comes from a prompt or standard input',
     flags: fields({
       user: flag('--user <NAME>', 'the account', having(anyText, { required: true })),
-      lifeMs: flag('--expires <TIME>', 'time until the login expires', duration({ usual: '12h' })),
+      lifeMs: flag('--expires <TIME>', 'time until the login expires', duration({ defaultValue: '12h' })),
       json,
     }),
     run: (work, { url = usualConsole, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
@@ -50,7 +50,7 @@ export const loginCommands: readonly Entry[] = [
     usage: 'token create <label>',
     summary: 'create and print a token; without permission flags, it has all your permissions',
     flags: fields({
-      lifeMs: flag('--expires <TIME>', 'time until the token expires', duration({ usual: '30d' })),
+      lifeMs: flag('--expires <TIME>', 'time until the token expires', duration({ defaultValue: '30d' })),
       ...rightFlags,
     }),
     run: async (work, { label, lifeMs, ...rights }) => {

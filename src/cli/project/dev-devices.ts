@@ -20,7 +20,7 @@ const { everyMs, eventEveryMs, behavior } = simulationFields.shape;
 const fleetFields = list(
   fields({
     product: text({ required: true }),
-    count: count({ usual: 5, most: 1000 }),
+    count: count({ defaultValue: 5, max: 1000 }),
     everyMs,
     eventEveryMs,
     behavior,

@@ -8,7 +8,11 @@ export const projectCommands = [
     usage: 'init',
     summary: 'create a runnable device platform in this directory, without overwriting files',
     flags: fields({
-      nodes: flag('--nodes <N>', 'number of nodes; 3 keep three replicas of all data', choice([1, 3], { usual: 1 })),
+      nodes: flag(
+        '--nodes <N>',
+        'number of nodes; 3 keep three replicas of all data',
+        choice([1, 3], { defaultValue: 1 }),
+      ),
     }),
     noAddress: 'It needs no node.',
     run: async ({ terminal }, { nodes }) => {

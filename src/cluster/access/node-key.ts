@@ -9,7 +9,7 @@ export interface KeySources {
 
 /** The key of a cluster or an account. */
 export const keyField = converted(
-  either([secret({ least: 0 }), bytes()], { expected: 'a string, or 32 bytes' }),
+  either([secret({ min: 0 }), bytes()], { expected: 'a string, or 32 bytes' }),
   (key) => {
     const isText = typeof key === 'string';
     if (isText ? key.length >= 16 : key.length === 32) return key;

@@ -9,7 +9,7 @@ import { adminAreas, type FixedAccess, programRights, type Rights } from './api.
 import { keyField, type KeySources, resolveKey } from './node-key.js';
 import { mergeQuotas, quotaFields } from './quota-fields.js';
 
-const names = list(text({ least: 0 }), { expected: "an array of strings, such as ['*']" });
+const names = list(text({ min: 0 }), { expected: "an array of strings, such as ['*']" });
 const areas = converted(names, (given) => {
   const unknown = given.find((name) => name !== '*' && !adminAreas.some((area) => area === name));
   if (unknown === undefined) return given;
@@ -81,7 +81,7 @@ export const accountFields = fields({
   /** A string of at least 16 characters, or 32 bytes. An edge needs it. */
   key: keyField,
   /** The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters, or an scrypt hash. */
-  password: secret({ least: passwordLengthMin }),
+  password: secret({ min: passwordLengthMin }),
   /** Names of roles. */
   roles: having(names, { expected: "an array of strings, such as ['hall']" }),
   /**

@@ -32,13 +32,13 @@ export const tenantFields = fields({
    */
   deviceProtocols: boolean(),
   /** Maximum number of registered devices in the whole cluster. @defaultValue no limit */
-  registeredDevicesMax: count({ least: 0 }),
+  registeredDevicesMax: count({ min: 0 }),
   /** Maximum size of each of the tenant's streams. */
-  streamBytesMax: size({ usual: '256MiB' }),
+  streamBytesMax: size({ defaultValue: '256MiB' }),
   /** Maximum total size of the tenant's files and uploads. @defaultValue `256MiB` */
-  fileBytesMax: size({ least: 0 }),
+  fileBytesMax: size({ min: 0 }),
   /** Maximum memory for the tenant's rules on each node, including keys, windows, and pending events and steps. */
-  ruleBytesMax: size({ usual: '64MiB', least: 65_536 }),
+  ruleBytesMax: size({ defaultValue: '64MiB', min: 65_536 }),
 });
 
 /** The reason why a tenant is blocked. */

@@ -15,7 +15,7 @@ import { read } from '../../config/read.js';
 
 const localBusFields = fields({
   /** The `source` of its events. */
-  name: text({ usual: 'local', least: 0 }),
+  name: text({ defaultValue: 'local', min: 0 }),
   ...eventBusFields.shape,
   /** Receives the errors that handlers throw; `false` discards them. @defaultValue standard error, a few lines a minute */
   logger: loggerField,

@@ -25,7 +25,7 @@ export const eventBusFields = fields({
   /** Functions that inspect, change or reject events: `onPublish`, `onDeliver` and `allow`. */
   hooks,
   /** Refuses values that cannot be sent to other nodes, even when nobody there subscribed. */
-  checkValues: boolean({ usual: false, takesNull: true }),
+  checkValues: boolean({ defaultValue: false, takesNull: true }),
 });
 
 /** Limits of the bus for each other node. */
@@ -34,19 +34,19 @@ export const clusterBusFields = fields({
    * Maximum number of unacknowledged events per peer, whether in flight or waiting for a reconnect or a slow link.
    * Further events are dropped, and both publisher and subscriber are notified.
    */
-  windowEventsMax: count({ usual: 16_384, least: 64, most: 1_048_576 }),
+  windowEventsMax: count({ defaultValue: 16_384, min: 64, max: 1_048_576 }),
   /** Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more memory for each peer. */
-  windowBytesMax: size({ usual: '8MiB', least: '64KiB', most: '1GiB' }),
+  windowBytesMax: size({ defaultValue: '8MiB', min: '64KiB', max: '1GiB' }),
   /**
    * Maximum number of pending events for each subscription with `overflow: 'block'` on a peer. Beyond it, `publish`
    * drops events and `publishFrom` waits.
    */
-  ownLaneEventsMax: count({ usual: 1024, most: 1_048_576 }),
+  ownLaneEventsMax: count({ defaultValue: 1024, max: 1_048_576 }),
   /**
    * Maximum number of subscribed topics without wildcards that this node announces to its peers individually. Beyond
    * it, the node announces their hashes instead.
    */
-  exactRowsMax: count({ usual: 512, least: 0, most: 65_536 }),
+  exactRowsMax: count({ defaultValue: 512, min: 0, max: 65_536 }),
 });
 
 /** The option `bus` of a node. */
@@ -60,12 +60,12 @@ export const busFields = fields(
      * they encode each value in full, without shared shape definitions.
      */
     codec: either([choice(['msgpack', 'json']), code<Codec>('a codec', isCodec)], {
-      usual: 'msgpack',
+      defaultValue: 'msgpack',
       expected: "'msgpack', 'json' or an object of name, encode and decode",
     }),
     ...clusterBusFields.shape,
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 /** Options of a node's event bus. */

@@ -8,9 +8,9 @@ import { strategies } from './machine/balance.js';
 import type { ClientInterceptor, Select, ServerInterceptor } from './service-types.js';
 
 // `Infinity` would remove a limit, and an infinite time cannot be sent to a peer.
-const fromZero = { least: 0, most: Number.MAX_SAFE_INTEGER };
-const fromOne = { least: 1, most: Number.MAX_SAFE_INTEGER };
-const pause = { least: 0, hasFractions: true };
+const fromZero = { min: 0, max: Number.MAX_SAFE_INTEGER };
+const fromOne = { min: 1, max: Number.MAX_SAFE_INTEGER };
+const pause = { min: 0, hasFractions: true };
 
 const retryFields = fields({
   /** Number of attempts, including the first. 1 disables retries. @defaultValue 4 */
@@ -43,15 +43,15 @@ export const callRetryField = converted(retryFields, ({ attempts, backoffMs, bac
 const breakerFields = fields(
   {
     /** Length of the period in which failures are counted. */
-    windowMs: duration({ ...pause, usual: breakerDefaults.windowMs }),
+    windowMs: duration({ ...pause, defaultValue: breakerDefaults.windowMs }),
     /** Minimum number of calls in a window before the circuit breaker can open. */
-    callsMin: number({ ...fromZero, usual: breakerDefaults.callsMin }),
+    callsMin: number({ ...fromZero, defaultValue: breakerDefaults.callsMin }),
     /** Percentage of failed calls that opens the circuit breaker. */
-    failurePercent: number({ ...fromZero, usual: breakerDefaults.failurePercent }),
+    failurePercent: number({ ...fromZero, defaultValue: breakerDefaults.failurePercent }),
     /** How long the circuit breaker stays open before it allows a trial call. */
-    openMs: duration({ ...pause, usual: breakerDefaults.openMs }),
+    openMs: duration({ ...pause, defaultValue: breakerDefaults.openMs }),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 /** The option `rpc` of a node. */
@@ -61,7 +61,7 @@ export const rpcFields = fields(
      * Default timeout, after which a call fails with `deadline-exceeded`. With a larger value, callers wait longer for
      * a handler that never responds.
      */
-    timeoutMs: duration({ usual: '10s', hasFractions: true }),
+    timeoutMs: duration({ defaultValue: '10s', hasFractions: true }),
     /** How the instance for a call is chosen. */
     select: either(
       [
@@ -69,14 +69,14 @@ export const rpcFields = fields(
         choice(['rendezvous'], { isOld: true }),
         callback<Exclude<Select, string>>(),
       ],
-      { usual: 'local-first' },
+      { defaultValue: 'local-first' },
     ),
     /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
     exposeStacks: boolean(),
     /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */
     checkValues: boolean(),
     /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
-    tracing: boolean({ usual: true }),
+    tracing: boolean({ defaultValue: true }),
     /**
      * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call. On
      * Node 20 this slightly slows down every promise in the process. `lazy` enables it on the node's first `client()`
@@ -84,26 +84,26 @@ export const rpcFields = fields(
      * deadline is not propagated, so create clients at startup or use `true`. With `false`, a handler must pass on
      * `context.remainingMs()` itself.
      */
-    inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
+    inheritance: choice([true, false, 'lazy'], { defaultValue: 'lazy' }),
     /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */
-    servedMax: number({ ...fromOne, usual: 65_536 }),
+    servedMax: number({ ...fromOne, defaultValue: 65_536 }),
     /**
      * Maximum number of pending calls from this node to one method of one instance. Further calls go to other
      * instances, or fail as `overloaded`.
      */
-    inFlightMax: number({ ...fromOne, usual: 16_384 }),
+    inFlightMax: number({ ...fromOne, defaultValue: 16_384 }),
     /** Maximum depth of nested calls, which stops endless call loops. */
-    depthMax: number({ ...fromOne, usual: 64 }),
+    depthMax: number({ ...fromOne, defaultValue: 64 }),
     /** Number of items that the caller of a channel may send before the handler has read them. */
-    inputCredit: number({ ...fromOne, usual: 64 }),
+    inputCredit: number({ ...fromOne, defaultValue: 64 }),
     /** The circuit breaker, which temporarily stops calls to a failing instance. */
     breaker: breakerFields,
     /** The retry policy for failed calls. */
     retry: callRetryField,
     /** Functions that run around each handler; the first is the outermost. */
-    serverInterceptors: list(callback<ServerInterceptor>(), { usual: [], expected: 'a list of functions' }),
+    serverInterceptors: list(callback<ServerInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
     /** Functions that run around each call that this node makes; the first is the outermost. */
-    clientInterceptors: list(callback<ClientInterceptor>(), { usual: [], expected: 'a list of functions' }),
+    clientInterceptors: list(callback<ClientInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
   },
   { forgives: 'null' },
 );

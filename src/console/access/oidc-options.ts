@@ -26,16 +26,16 @@ export const oidcFields = fields({
   /** The URL under which browsers reach the console. The provider must allow the redirect to `api/oidc-callback` below it. */
   url: having(safeUrl, { required: true }),
   /** The scopes that the console requests. */
-  scope: text({ usual: 'openid profile' }),
+  scope: text({ defaultValue: 'openid profile' }),
   /**
    * The API accepts access tokens for this audience. It must differ from `clientId`.
    * @defaultValue no access tokens are accepted
    */
   audience: text(),
   /** The claim with the name of the user, for the audit log. Users must not be able to change it. */
-  nameClaim: text({ usual: 'sub' }),
+  nameClaim: text({ defaultValue: 'sub' }),
   /** The claim whose values `roles` maps. Use dots for nested claims, as in `realm_access.roles`. */
-  rolesClaim: text({ usual: 'groups' }),
+  rolesClaim: text({ defaultValue: 'groups' }),
   /** Maps each value of that claim to cluster roles. A user without a mapped value cannot log in. */
   roles: having(map(list(text()), { expected: "an object such as { operators: ['night-shift'] }" }), {
     required: true,

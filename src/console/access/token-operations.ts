@@ -16,7 +16,7 @@ export const tokenOperations = [
         'what it is for',
         text({ pattern: /^[\w .@-]{1,100}$/, expected: 'up to 100 letters, digits and ._@-' }),
       ),
-      lifeMs: optional('time until it expires, up to 366d', duration({ usual: '30d', most: 366 * dayMs })),
+      lifeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
       rights: optional('as in a role; all permissions of its creator by default', tokenRights),
       password: optional(
         'your password; without it, a token makes one that ends with it, and a page makes none',

@@ -46,7 +46,7 @@ const tlsFields = fields({
   /** The host name to verify in the server's certificate. @defaultValue the host */
   servername: having(lateText, { aliases: ['server_name'] }),
   /** `false` disables certificate verification, so anyone can impersonate the server. */
-  verify: boolean({ usual: true, aliases: ['verify_peer'] }),
+  verify: boolean({ defaultValue: true, aliases: ['verify_peer'] }),
   /** NanoMQ's name for `ca: { file }`. */
   cacertfile: having(nodeFile, { isOld: true }),
   /** NanoMQ's name for `cert: { file }`. */
@@ -96,41 +96,41 @@ export const serverFields = fields({
 const probe = fields(
   {
     /** The interval between probes. */
-    every: duration({ usual: '5s', most: '1d', bare: 'refused' }),
+    every: duration({ defaultValue: '5s', max: '1d', bare: 'refused' }),
     /** Number of consecutive probes that must succeed. */
-    successes: count({ usual: 3, most: 1000 }),
+    successes: count({ defaultValue: 3, max: 1000 }),
     /** Minimum time that the successful probes must span. */
-    over: duration({ usual: '10s', least: 0, most: '1d', bare: 'refused' }),
+    over: duration({ defaultValue: '10s', min: 0, max: '1d', bare: 'refused' }),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 const batch = fields(
   {
     /** Maximum number of messages in one batch. */
-    messages: count({ usual: 1000, most: 20_000 }),
+    messages: count({ defaultValue: 1000, max: 20_000 }),
     /** Maximum size of a batch. */
-    bytes: size({ usual: '512KiB' }),
+    bytes: size({ defaultValue: '512KiB' }),
     /** How long a batch waits for more messages. */
-    wait: duration({ usual: 0, least: 0, most: '1d', bare: 'refused' }),
+    wait: duration({ defaultValue: 0, min: 0, max: '1d', bare: 'refused' }),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 const queue = fields(
   {
     /** Maximum size of each part's queue. */
-    bytes: size({ usual: usualQueueSize }),
+    bytes: size({ defaultValue: usualQueueSize }),
     /** Maximum number of messages in the queue. @defaultValue no limit */
     messages: count(),
     /** Older messages are dropped. A number without a unit means seconds. @defaultValue no limit */
     age: duration({ bare: 's' }),
     /** What happens when the queue reaches a limit. */
-    whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
+    whenFull: choice(['drop-oldest', 'refuse'], { defaultValue: 'drop-oldest' }),
     /** Number of nodes that store the queue. @defaultValue 1; with `whenSplit: one`, 2; with the node option `copies`, its value */
     copies: choice([1, 2, 3]),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 /** How the bridge queues messages, sends them and fails over between servers. */
@@ -139,29 +139,29 @@ export const deliveryFields = fields({
    * When a message is acknowledged to its sender: once this node has it (`received`), once it is in the queue
    * (`stored`), or once the server has confirmed it (`delivered`).
    */
-  ack: choice(['received', 'stored', 'delivered'], { usual: 'stored' }),
+  ack: choice(['received', 'stored', 'delivered'], { defaultValue: 'stored' }),
   /** How long a sender waits for the acknowledgement that `ack` selects. */
-  ackTimeoutMs: duration({ usual: '30s', most: '1d' }),
+  ackTimeoutMs: duration({ defaultValue: '30s', max: '1d' }),
   /** Which node takes an event from the bus. With the field `nodes`, the default is `oldest`. */
-  intake: choice(['local-first', 'oldest'], { usual: 'local-first' }),
+  intake: choice(['local-first', 'oldest'], { defaultValue: 'local-first' }),
   /** Number of parallel queues and connections. Messages are distributed among them by key. */
-  parts: count({ usual: 1, most: 64 }),
+  parts: count({ defaultValue: 1, max: 64 }),
   /** A message that has crossed this number of bridges is dropped. */
-  hopsMax: count({ usual: 8, most: 64 }),
+  hopsMax: count({ defaultValue: 8, max: 64 }),
   /** Timeout for connecting and logging in. */
-  connectTimeoutMs: duration({ usual: '5s', most: '1d' }),
+  connectTimeoutMs: duration({ defaultValue: '5s', max: '1d' }),
   /** Timeout for the confirmation of a batch. */
-  sendTimeoutMs: duration({ usual: '30s', most: '1d' }),
+  sendTimeoutMs: duration({ defaultValue: '30s', max: '1d' }),
   /** Delay after all servers have failed. It doubles with each further round. */
-  backoffMs: duration({ usual: '500ms', most: '1d' }),
+  backoffMs: duration({ defaultValue: '500ms', max: '1d' }),
   /** Maximum delay between rounds of connection attempts. */
-  backoffMaxMs: duration({ usual: '10s', most: '1d' }),
+  backoffMaxMs: duration({ defaultValue: '10s', max: '1d' }),
   /** Controls when the bridge fails back to a preferred server. */
   probe,
   /** Controls how messages are batched. */
   batch,
   /** Maximum number of messages per second. @defaultValue no limit */
-  rate: count({ most: 100_000_000 }),
+  rate: count({ max: 100_000_000 }),
   /**
    * The retry policy for a message that the server temporarily rejects. After the last attempt, the message becomes a
    * dead letter.

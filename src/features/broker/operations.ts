@@ -60,7 +60,7 @@ const reportMs = 10_000;
 
 /** The flags of `client rebalance`. */
 export const rebalanceInput = fields({
-  waitMs: flag('--wait <TIME>', 'time after which it stops', duration({ usual: '5m', most: '1h' })),
+  waitMs: flag('--wait <TIME>', 'time after which it stops', duration({ defaultValue: '5m', max: '1h' })),
   withWills: flag('--with-wills', 'also move clients that have a will, which is then published', toggle),
 });
 
@@ -83,7 +83,7 @@ const changeClient = {
   commands: ['client kick'],
 } as const;
 const kinds = 'what the value is: client, user, address, client-pattern or user-pattern';
-const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText), { usual: 'client' }));
+const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText), { defaultValue: 'client' }));
 const target = { by: required(kinds, unchecked<DenyTarget['by']>(anyText)), value: required('what is refused') };
 const reason = flag('--reason <TEXT>', 'a note for the list');
 
@@ -173,7 +173,7 @@ export const operations = [
       forMs: flag(
         '--for <TIME>',
         'how long, such as 90s, 15m, 2h or 7d; default until it is allowed again',
-        duration({ bare: 's', least: 0 }),
+        duration({ bare: 's', min: 0 }),
       ),
       until: flag('--until <DATE>', 'when it ends, such as 2030-01-31T12:00:00Z'),
       reason,

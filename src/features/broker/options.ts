@@ -35,95 +35,95 @@ export const brokerLimits = fields({
    * Maximum number of sessions that this node owns, including those of offline clients. Further clients are refused. 0
    * and -1 mean no limit.
    */
-  sessionsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
+  sessionsMax: orNoLimit(count({ defaultValue: 100_000, min: -1 })),
   /** Assigns an id to a client that connects without one. With `false` such a client is refused, so that every session has a recognizable name. */
-  assignClientIds: boolean({ usual: true }),
+  assignClientIds: boolean({ defaultValue: true }),
   /** Maximum time that a session is kept after its client disconnects. 0 keeps none, and -1 means no limit. */
-  sessionExpiryMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs, keepsZero: true }),
+  sessionExpiryMaxMs: orNoLimit(duration({ defaultValue: '7d', min: -1 }), { highest: foreverMs, keepsZero: true }),
   /** Maximum number of subscriptions per session. Home Assistant needs up to three for each entity. 0 and -1 mean no limit. */
-  subscriptionsMax: orNoLimit(count({ usual: 20_000, least: -1 })),
+  subscriptionsMax: orNoLimit(count({ defaultValue: 20_000, min: -1 })),
   /** Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit. */
-  inFlightMax: orNoLimit(count({ usual: 64, most: 32_767, least: -1 })),
+  inFlightMax: orNoLimit(count({ defaultValue: 64, max: 32_767, min: -1 })),
   /** Maximum number of queued messages per client. 0 and -1 mean no limit. */
-  queueMax: orNoLimit(count({ usual: 1000, least: -1 })),
+  queueMax: orNoLimit(count({ defaultValue: 1000, min: -1 })),
   /** Maximum size of the queued payloads per client. 0 and -1 mean no limit. */
-  queueBytesMax: orNoLimit(size({ usual: '4MiB', least: -1 })),
+  queueBytesMax: orNoLimit(size({ defaultValue: '4MiB', min: -1 })),
   /** Maximum time that a message waits in the queue of a persistent session. 0 and -1 mean no limit. */
-  queueAgeMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs }),
+  queueAgeMaxMs: orNoLimit(duration({ defaultValue: '7d', min: -1 }), { highest: foreverMs }),
   /** Also queues QoS 0 messages for offline clients with persistent sessions. Use the same value on every node. */
-  queueQos0: boolean({ usual: false }),
+  queueQos0: boolean({ defaultValue: false }),
   /** Which message is dropped when a queue is full. */
-  whenFull: choice(['drop-oldest', 'drop-newest'], { usual: 'drop-oldest' }),
+  whenFull: choice(['drop-oldest', 'drop-newest'], { defaultValue: 'drop-oldest' }),
   /** Maximum number of retained messages that this node owns. 0 and -1 mean no limit. */
-  retainedMax: orNoLimit(count({ usual: 1_000_000, least: -1 })),
+  retainedMax: orNoLimit(count({ defaultValue: 1_000_000, min: -1 })),
   /** Maximum size of the retained messages that this node owns, including their topics. 0 and -1 mean no limit. */
-  retainedBytesMax: orNoLimit(size({ usual: '256MiB', least: -1 })),
+  retainedBytesMax: orNoLimit(size({ defaultValue: '256MiB', min: -1 })),
   /** With `false`, a client that sends a retained message is disconnected, and one with a retained will is refused. */
-  retainAvailable: boolean({ usual: true }),
+  retainAvailable: boolean({ defaultValue: true }),
   /** Maximum QoS. Subscriptions are downgraded to it. A client that publishes above it is disconnected, and one with such a will is refused. */
-  qosMax: choice([0, 1, 2], { usual: 2 }),
+  qosMax: choice([0, 1, 2], { defaultValue: 2 }),
   /**
    * Largest payload of a message or a will. A larger message is refused, and its client stays connected. 0 and -1 mean
    * that only `packetMax` applies.
    */
-  payloadBytesMax: orNoLimit(size({ usual: 0, least: -1 })),
+  payloadBytesMax: orNoLimit(size({ defaultValue: 0, min: -1 })),
   /** What happens if a client may not publish on the topic of its will: the client is refused, or the will is dropped and logged. */
-  forbiddenWill: choice(['refuse', 'drop'], { usual: 'refuse' }),
+  forbiddenWill: choice(['refuse', 'drop'], { defaultValue: 'refuse' }),
   /**
    * Enables delayed publishing: a client's message on `$delayed/{seconds}/{topic}` is published to that topic later.
    * With `false`, these are ordinary topics.
    */
-  delayed: boolean({ usual: true }),
+  delayed: boolean({ defaultValue: true }),
   /** Maximum number of delayed messages that this node owns. Further ones are refused. 0 and -1 mean no limit. */
-  delayedMax: orNoLimit(count({ usual: 100_000, least: -1 })),
+  delayedMax: orNoLimit(count({ defaultValue: 100_000, min: -1 })),
   /** Maximum size of the delayed messages that this node owns. 0 and -1 mean no limit. */
-  delayedBytesMax: orNoLimit(size({ usual: '64MiB', least: -1 })),
+  delayedBytesMax: orNoLimit(size({ defaultValue: '64MiB', min: -1 })),
   /** Logs a line for each client that connects or disconnects, at the level `info`. */
-  logConnections: boolean({ usual: false }),
+  logConnections: boolean({ defaultValue: false }),
   /** Maximum number of topic aliases per client, in each direction. */
-  topicAliasMax: count({ usual: 32, least: 0, most: 65_535 }),
+  topicAliasMax: count({ defaultValue: 32, min: 0, max: 65_535 }),
   /** Maximum keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
-  keepAliveMaxMs: duration({ usual: '65535s' }),
+  keepAliveMaxMs: duration({ defaultValue: '65535s' }),
   /** Idle timeout for MQTT 3 clients that disable keep-alive. */
-  idleMs: duration({ usual: '1h' }),
+  idleMs: duration({ defaultValue: '1h' }),
   /**
    * Maximum number of packets per second from a client, not counting acknowledgements. A faster client is throttled. 0
    * and -1 mean no limit.
    */
-  packetsPerSecondMax: orNoLimit(count({ usual: 0, least: -1 }), { highest: 0 }),
+  packetsPerSecondMax: orNoLimit(count({ defaultValue: 0, min: -1 }), { highest: 0 }),
   /** Maximum number of bytes per second from a client. A faster client is throttled. 0 and -1 mean no limit. */
-  bytesPerSecondMax: orNoLimit(size({ usual: 0, least: -1 }), { highest: 0 }),
+  bytesPerSecondMax: orNoLimit(size({ defaultValue: 0, min: -1 }), { highest: 0 }),
   /** Resource limits per user and node, for every login method. An account's own quotas replace them. */
   quotas: quotaFields,
   /**
    * Maximum number of connections per minute with one client id from one host. Further ones are delayed by up to 3 s; 0
    * disables the limit.
    */
-  connectsPerMinuteMax: count({ usual: 30, least: 0 }),
+  connectsPerMinuteMax: count({ defaultValue: 30, min: 0 }),
   /** Interval between updates of the `$SYS` statistics; 0 disables them. */
-  sysPeriodMs: duration({ usual: '10s', least: 0 }),
+  sysPeriodMs: duration({ defaultValue: '10s', min: 0 }),
   /**
    * Publishes the id, user and address of each client that connects or disconnects under `$SYS/brokers`, as EMQX does.
    * Use the same value on every node.
    */
-  sysClientEvents: boolean({ usual: false }),
+  sysClientEvents: boolean({ defaultValue: false }),
   /**
    * Number of nodes that store each session and each retained message. Use the same value on every node.
    * @defaultValue the option `copies` of the node, or 2
    */
   sessionCopies: choice([1, 2, 3]),
   /** Maximum number of messages kept for the sessions of nodes that are down, across all topics. */
-  missingQueueMax: count({ usual: 1000 }),
+  missingQueueMax: count({ defaultValue: 1000 }),
   /**
    * How long the broker waits for missing nodes after a full cluster restart. During this time, no client is told that
    * it has no session, and no message is acknowledged unless it can be stored.
    */
-  restoreWaitMs: duration({ usual: '5m', least: 0, most: '1d' }),
+  restoreWaitMs: duration({ defaultValue: '5m', min: 0, max: '1d' }),
   /**
    * Number of slots into which sessions and retained messages are partitioned. It must be a power of two and the same
    * on every node, and it can never change.
    */
-  slots: converted(count({ usual: 256, most: 16_384 }), (slots) => {
+  slots: converted(count({ defaultValue: 256, max: 16_384 }), (slots) => {
     if ((slots & (slots - 1)) === 0) return slots;
     throw new Error(`give a power of two, such as 64 or 256, not ${slots}`);
   }),
@@ -131,23 +131,23 @@ export const brokerLimits = fields({
    * A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic;
    * `$p2p/{clientId}/…` always works. Use the same value on every node.
    */
-  p2p: boolean({ usual: true }),
+  p2p: boolean({ defaultValue: true }),
   /**
    * Adds the header `mqtt-publisher`, which holds the client id, to the events of a client's messages. This applies to
    * `/mqtt/…` topics and to device reports and events.
    */
-  publisherHeader: boolean({ usual: false }),
+  publisherHeader: boolean({ defaultValue: false }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
-  sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
+  sharedStrategy: choice(['round-robin', ...groupStrategies], { defaultValue: 'round-robin' }),
   /**
    * When a message is acknowledged. With `handled`, the broker also waits for the programs, streams and bridges that
    * consume it. With the node option `copies`, it always waits for streams, bridges and rules.
    */
-  confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
+  confirm: choice(['delivered', 'handled'], { defaultValue: 'delivered' }),
   /** With `confirm: handled`: how long an MQTT 3.1.1 message stays unacknowledged while a handler fails on it or it cannot be retained. It is then discarded and logged. */
-  resendMaxMs: duration({ usual: '10m', least: 0 }),
+  resendMaxMs: duration({ defaultValue: '10m', min: 0 }),
   /** Time that a shutdown may take to move the clients to other nodes. A large fleet needs 20 s or more, if the process manager waits that long. */
-  moveClientsMs: duration({ usual: '2s', most: '1m' }),
+  moveClientsMs: duration({ defaultValue: '2s', max: '1m' }),
 });
 
 /** Limits of a broker. Session limits apply to each client. */
@@ -260,17 +260,17 @@ export const mqttBrokerFields = fields({
    * Maximum number of open connections per listener. At the limit, a new connection replaces an unauthenticated one or
    * is closed. 0 and -1 mean no limit.
    */
-  clientsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
+  clientsMax: orNoLimit(count({ defaultValue: 100_000, min: -1 })),
   /** Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue. */
-  connectingMax: count({ usual: 4096 }),
+  connectingMax: count({ defaultValue: 4096 }),
   /** Timeout for CONNECT and authentication. */
-  connectTimeoutMs: duration({ usual: '10s' }),
+  connectTimeoutMs: duration({ defaultValue: '10s' }),
   /** Maximum packet size. 0 and -1 mean the most that MQTT allows, 256 MiB. */
-  packetBytesMax: orNoLimit(size({ usual: '1MiB', least: -1 }), { highest: 268_435_455 }),
+  packetBytesMax: orNoLimit(size({ defaultValue: '1MiB', min: -1 }), { highest: 268_435_455 }),
   /** Maximum CONNECT packet size: the memory that a client can use before authentication. */
-  connectBytesMax: size({ usual: '64KiB' }),
+  connectBytesMax: size({ defaultValue: '64KiB' }),
   /** Maximum size of a client's send buffer. Above it, QoS 0 messages are dropped and the others are queued. */
-  bufferedBytesMax: size({ usual: '1MiB' }),
+  bufferedBytesMax: size({ defaultValue: '1MiB' }),
   ...brokerLimits.shape,
 });
 
@@ -280,47 +280,47 @@ export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
 /** Limits of the listener of an MQTT gateway. They apply to each connection unless stated otherwise. */
 export const mqttGatewayLimits = fields({
   /** Maximum number of open connections. At the limit, a new connection replaces an unauthenticated one or is closed. */
-  clientsMax: count({ usual: 20_000 }),
+  clientsMax: count({ defaultValue: 20_000 }),
   /** Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest silent one is closed. */
-  connectingMax: count({ usual: 1024 }),
+  connectingMax: count({ defaultValue: 1024 }),
   /** Timeout for CONNECT and authentication, and also for the wait in the queue before them. */
-  connectTimeoutMs: duration({ usual: '10s' }),
+  connectTimeoutMs: duration({ defaultValue: '10s' }),
   /** Maximum packet size. A slow sender can occupy that much memory. */
-  packetBytesMax: size({ usual: '256KiB' }),
+  packetBytesMax: size({ defaultValue: '256KiB' }),
   /** Maximum CONNECT packet size: the memory that a client can use before authentication. */
-  connectBytesMax: size({ usual: '16KiB' }),
+  connectBytesMax: size({ defaultValue: '16KiB' }),
   /** Maximum keep-alive period of MQTT 5 clients. MQTT 3.1.1 clients choose their own. */
-  keepAliveMaxMs: duration({ usual: '20m' }),
+  keepAliveMaxMs: duration({ defaultValue: '20m' }),
   /** Idle timeout for MQTT 3.1.1 clients that disable keep-alive. */
-  idleMs: duration({ usual: '1h' }),
+  idleMs: duration({ defaultValue: '1h' }),
   /** Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. */
-  inFlightMax: count({ usual: 32, most: 65_535 }),
+  inFlightMax: count({ defaultValue: 32, max: 65_535 }),
   /** Maximum number of queued QoS 1 messages per client. Further ones are refused with `overloaded`. */
-  queueMax: count({ usual: 128 }),
+  queueMax: count({ defaultValue: 128 }),
   /**
    * Maximum size of a client's send buffer. Above it, the gateway stops reading from the client and rejects QoS 0
    * messages to it.
    */
-  bufferedBytesMax: size({ usual: '256KiB' }),
+  bufferedBytesMax: size({ defaultValue: '256KiB' }),
   /** Timeout for a client's acknowledgement. When it expires, the client is disconnected. */
-  ackTimeoutMs: duration({ usual: '30s' }),
+  ackTimeoutMs: duration({ defaultValue: '30s' }),
   /** Maximum number of topic filters per client. */
-  filtersMax: count({ usual: 64 }),
+  filtersMax: count({ defaultValue: 64 }),
   /** Maximum time that `stop` waits for connections to send their last bytes. */
-  stopTimeoutMs: duration({ usual: '1s' }),
+  stopTimeoutMs: duration({ defaultValue: '1s' }),
 });
 
 /** The options of `createMqttGateway`. */
 export const mqttGatewayFields = fields({
   /** `host:port` to listen on. Port 0 picks any free port. */
-  listen: text({ usual: '127.0.0.1:1883', expected: "host:port, such as '127.0.0.1:1883'" }),
+  listen: text({ defaultValue: '127.0.0.1:1883', expected: "host:port, such as '127.0.0.1:1883'" }),
   /**
    * Decides which clients may connect and which devices each of them may speak for. Without this hook every client may speak for every
    * device, so the listener then accepts only loopback addresses, unless `insecure` is true.
    */
   authenticate: callback<Authenticate>(),
   /** Allows a listener without `authenticate` on addresses that other machines can reach. */
-  insecure: boolean({ usual: false }),
+  insecure: boolean({ defaultValue: false }),
   /** Addresses or ranges of load balancers. Only they may connect, and each connection begins with a PROXY header. @defaultValue none */
   proxyProtocol: proxiesField,
   ...mqttGatewayLimits.shape,

@@ -57,8 +57,8 @@ export const filter = {
 export const commandFields = {
   name: required('the command'),
   input: optional('its input', data()),
-  timeoutMs: optional('longest wait for the device, such as 30s', duration({ least: 0 })),
+  timeoutMs: optional('longest wait for the device, such as 30s', duration({ min: 0 })),
   wait: optional('replied or sent', unchecked<'replied' | 'sent'>(anyText)),
   ifOffline: optional('fail or keep', unchecked<'fail' | 'keep'>(anyText)),
-  keepMs: optional('how long a command is kept, such as 1h', duration({ least: 0 })),
+  keepMs: optional('how long a command is kept, such as 1h', duration({ min: 0 })),
 };

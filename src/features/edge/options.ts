@@ -10,7 +10,7 @@ export const edgeFields = fields({
   /** Addresses of nodes of the hub as `host:port`. The first that responds is used. */
   hub: list(address(), {
     required: true,
-    least: 1,
+    min: 1,
     expected: "a list such as ['hub:7700']",
     flag: '--hub <HOST:PORT>',
     variable: 'SCALEBUS_HUB',
@@ -39,7 +39,7 @@ export const edgeFields = fields({
     about: 'key of the account at the hub; SCALEBUS_HUB_KEY is safer',
   }),
   /** Maximum bandwidth for sending recorded events to the hub, in bytes per second. @defaultValue no limit */
-  bytesPerSecond: size({ least: 1000 }),
+  bytesPerSecond: size({ min: 1000 }),
 });
 
 /** Makes this node an edge of another cluster. For a whole cluster, pass the same options, with `name`, to each node with a data directory. */

@@ -38,13 +38,13 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
   const upload = required('the id that begin has given', uploadText);
   const place = { name, upload, offset: required('the place of the first byte in the file', whole) };
   return {
-    list: fields({ prefix: optional('only names that begin with this', text({ least: 0, most: 250 })) }),
+    list: fields({ prefix: optional('only names that begin with this', text({ min: 0, max: 250 })) }),
     name: fields({ name }),
     read: fields({
       name,
       sha256: optional('fail if the file has another content', sha256Field),
       offset: optional('the first byte; 0 by default', whole),
-      length: optional(`maximum number of bytes, up to ${callBytesMax}`, count({ most: callBytesMax })),
+      length: optional(`maximum number of bytes, up to ${callBytesMax}`, count({ max: callBytesMax })),
     }),
     begin: fields({
       name,
@@ -69,7 +69,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
       expiresInMs: flag(
         '--expires-in <TIME>',
         'how long the URL is valid, up to 365d',
-        duration({ usual: '1h', least: 1000, most: '365d' }),
+        duration({ defaultValue: '1h', min: 1000, max: '365d' }),
       ),
     }),
   };

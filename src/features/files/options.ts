@@ -33,7 +33,7 @@ export const filesFields = fields({
     about: 'maximum total size of the files in the cluster',
   }),
   /** Maximum number of files and uploads in the cluster. Use the same value on all nodes. @defaultValue `1000` */
-  countMax: count({ most: 5000 }),
+  countMax: count({ max: 5000 }),
   /** On an edge: maximum total size of the hub's files that this node caches. @defaultValue `1GiB` */
   hubBytesMax: size(),
 });

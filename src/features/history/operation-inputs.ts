@@ -20,7 +20,7 @@ import { isLong, isTooHeavy } from './intake/reading-limits.js';
 import { aggregateNames, entryKinds, fills } from './query/questions.js';
 import type { Asked } from './wires.js';
 
-const texts = list(anyText, { most: 1000 });
+const texts = list(anyText, { max: 1000 });
 
 /** The inputs that choose devices and times. */
 export const rangeInputs = {
@@ -104,7 +104,7 @@ export const importInputs = {
   timeColumn: flag(
     '--time-column <TITLE>',
     'the column with the time; repeat it for a date and a time of day; found by its cells by default',
-    list(anyText, { most: 2 }),
+    list(anyText, { max: 2 }),
   ),
   rename: flag(
     '--rename <TITLE=NAME>',

@@ -9,7 +9,7 @@ export const historyName = { pattern: /^\w[\w-]{0,39}$/, expected: '1 to 40 lett
 /** Name of the history that a node's `history` option enables. */
 export const nodeHistoryName = 'default';
 
-const keepLimits = { least: '1h', most: '36500d' } as const;
+const keepLimits = { min: '1h', max: '36500d' } as const;
 
 /**
  * Minimum inbox size for each partition. An erasure fills up one file of the inbox, so there must be room for several.
@@ -25,20 +25,20 @@ export const usualSummariesMs: number = 730 * 86_400_000;
 /** What a history keeps, and where. */
 export const historyFields = fields({
   /** How long readings, events, commands, connects and alarms are kept. */
-  keepMs: duration({ usual: '30d', ...keepLimits }),
+  keepMs: duration({ defaultValue: '30d', ...keepLimits }),
   /** How long the hourly summaries of readings are kept. It is at least `keep`. @defaultValue `730d`, or `keep` if that is longer */
   keepSummariesMs: duration(keepLimits),
   /**
    * Maximum size of the reports waiting for compaction or, on an edge, for the hub. Further reports are rejected.
    * @defaultValue `4GiB`
    */
-  inboxBytesMax: size({ least: '64MiB' }),
+  inboxBytesMax: size({ min: '64MiB' }),
   /**
    * Number of partitions among which the devices are divided. Their leaders are spread across the nodes. The number
    * cannot be changed later.
    * @defaultValue 1
    */
-  partitions: count({ most: 32 }),
+  partitions: count({ max: 32 }),
 });
 
 /** The fields of the kind `history`. */
@@ -46,8 +46,8 @@ export const historyResource = fields({
   /** The products whose devices are recorded. @defaultValue all products that no other history lists */
   products: list(text({ pattern: /^[^/*]+$/, expected: 'the name of a product' }), {
     single: true,
-    least: 1,
-    most: 100,
+    min: 1,
+    max: 100,
   }),
   ...historyFields.shape,
   /** Stores the history in an external database instead of on the nodes. A database has no hourly summaries. */

@@ -34,13 +34,13 @@ const name = required('the name of the job');
 const run = { name, id: required('the id of the run') };
 const state = flag('--state <STATE>', 'only runs in this state', choice(listStates));
 const time = {
-  delayMs: flag('--delay <TIME>', 'begin after this time, such as 10m', duration({ least: 0 })),
+  delayMs: flag('--delay <TIME>', 'begin after this time, such as 10m', duration({ min: 0 })),
   at: flag('--at <DATE>', 'begin at this time, such as 2030-01-31T08:00:00Z', instant),
 };
 const priority = flag(
   '--priority <N>',
   'runs with a higher one begin first; 0 by default',
-  count({ least: -priorityMax, most: priorityMax }),
+  count({ min: -priorityMax, max: priorityMax }),
 );
 const newRun = { id: run.id, input: optional('the input of the run', data()), ...time, priority };
 /** Maximum number of runs in one request, which must finish within the deadline of a call even with a slow registry. */
@@ -128,7 +128,7 @@ export const operations = [
     summary: 'start many runs, and skip those whose ids already exist',
     input: fields({
       name,
-      runs: required('the runs, each as for a single start', list(fields(newRun), { most: startedRunsMax })),
+      runs: required('the runs, each as for a single start', list(fields(newRun), { max: startedRunsMax })),
     }),
     namedRight: ['start', 'name'],
     wire: wires.startMany,

@@ -9,20 +9,20 @@ export const jobFields = fields({
   /** A cron expression with five fields, or six with the seconds first. @defaultValue the job runs only by `start` */
   at: text({ pattern: /^[^:]*$/, expected: "a cron expression such as '0 2 * * *'" }),
   /** The time zone of `at`, such as `Europe/Berlin`. */
-  timeZone: text({ usual: 'UTC' }),
+  timeZone: text({ defaultValue: 'UTC' }),
   /**
    * How late a run scheduled by `at` may be. A run that is overdue by more than this is skipped.
    * @defaultValue no limit: one run makes up for all missed times
    */
-  lateMsMax: duration({ least: '1s' }),
+  lateMsMax: duration({ min: '1s' }),
   /** Maximum number of concurrent runs of this job on this node. */
-  concurrency: count({ usual: 8, most: 1000 }),
+  concurrency: count({ defaultValue: 8, max: 1000 }),
   /** Limits the rate at which attempts start, across all nodes. @defaultValue no limit */
   rateLimit: fields({
     /** Maximum number of attempts that may start within a sliding window of length `per`. */
     runs: count({ required: true }),
     /** The length of the window. */
-    perMs: duration({ usual: '1s', most: '31d' }),
+    perMs: duration({ defaultValue: '1s', max: '31d' }),
   }),
   /** The retry policy for a run whose handler throws. @defaultValue no retries */
   retry: fields(retry({ attempts: 3, backoff: '1s', backoffMax: '1h', attemptsMax: 1001 }).shape),
@@ -30,21 +30,21 @@ export const jobFields = fields({
    * Timeout for one attempt. When it expires, the attempt's `signal` is aborted and the attempt counts as failed.
    * @defaultValue no limit
    */
-  timeoutMs: duration({ most: '24d' }),
+  timeoutMs: duration({ max: '24d' }),
   /**
    * Maximum number of times that a run is taken over from a lost node before it fails. This protects against input that
    * crashes the process.
    */
-  takeoversMax: count({ usual: 10, least: 0 }),
+  takeoversMax: count({ defaultValue: 10, min: 0 }),
   /**
    * How long the id and result of a finished run are kept. They are deleted earlier if the job reaches its limit of
    * finished runs.
    */
-  keepMs: duration({ usual: '7d', least: '1s' }),
+  keepMs: duration({ defaultValue: '7d', min: '1s' }),
   /** The older form of `retry`: the number of attempts after the first one. */
-  retries: count({ least: 0, most: 1000, isOld: true }),
+  retries: count({ min: 0, max: 1000, isOld: true }),
   /** The pause before each of `retries`. It does not grow. */
-  retryMs: duration({ least: 0, most: '1h', isOld: true }),
+  retryMs: duration({ min: 0, max: '1h', isOld: true }),
 });
 
 /** When and how a job runs. Each node follows its own options, so they may differ during a deploy. */
@@ -59,7 +59,7 @@ const timeMsMax = 8.64e15;
 /** When a run begins. */
 export const timeFields = fields({
   /** The run begins after this time. @defaultValue immediately */
-  delayMs: duration({ least: 0, most: '3650d' }),
+  delayMs: duration({ min: 0, max: '3650d' }),
   /** The run begins at this time: a `Date`, or milliseconds since 1970. @defaultValue immediately */
   at: code<Date | number>(
     'a Date, or milliseconds since 1970',
@@ -77,7 +77,7 @@ export const listFields = fields({
   /** Only runs in this state. @defaultValue all */
   state: choice(listStates),
   /** The cursor `next` of the previous page. */
-  after: text({ least: 0 }),
+  after: text({ min: 0 }),
   /** Maximum number of runs in the page. A page has at most 500, and fewer if they are large. @defaultValue 100 */
   limit: count(),
 });
@@ -88,7 +88,7 @@ export interface JobListOptions extends Given<typeof listFields> {}
 /** The options of `wait`. */
 export const waitFields = fields({
   /** Ends the wait with `deadline-exceeded` after this time. The run continues. */
-  waitMs: duration({ usual: '1m', most: 0x7fff_ffff }),
+  waitMs: duration({ defaultValue: '1m', max: 0x7fff_ffff }),
   /** Ends the wait with `cancelled`. */
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof value === 'object' && value !== null),
 });

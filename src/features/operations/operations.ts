@@ -44,7 +44,7 @@ export const operations = [
       node: required('the node'),
       waitMs: optional(
         'longest wait for in-sync replicas; with 0 they are not checked',
-        duration({ least: 0, usual: '30s' }),
+        duration({ min: 0, defaultValue: '30s' }),
       ),
     }),
     wire: wires.drain,
@@ -61,7 +61,7 @@ export const operations = [
       waitMs: flag(
         '--wait <TIME>',
         'time to wait until all data has an in-sync replica on another node, and the MQTT clients have moved',
-        duration({ usual: '5m', least: 0 }),
+        duration({ defaultValue: '5m', min: 0 }),
       ),
       force: flag('--force', 'do not wait for replicas', toggle),
     }),
@@ -128,9 +128,9 @@ export const operations = [
       kind: required('events or calls', unchecked<LoadRequest['kind']>(anyText)),
       node: optional('the node that sends; this one by default'),
       to: required('the node that receives'),
-      durationMs: optional('up to 1m', duration({ least: 0, usual: '3s' })),
-      bytes: optional('size of a message', size({ least: 0, usual: 100 })),
-      inFlight: optional('number of messages in flight', having(whole, { usual: 256 })),
+      durationMs: optional('up to 1m', duration({ min: 0, defaultValue: '3s' })),
+      bytes: optional('size of a message', size({ min: 0, defaultValue: 100 })),
+      inFlight: optional('number of messages in flight', having(whole, { defaultValue: 256 })),
     }),
     wire: wires.sendLoad,
     http: 'POST /api/bench',
@@ -151,9 +151,9 @@ export const operations = [
     flags: fields({
       to: flag('--to <NAME>', 'node that gets the events and calls; default any other node'),
       mqtt: flag('--mqtt <HOST:PORT>', 'broker to measure; a second address after a comma is that of the subscriber'),
-      durationMs: flag('--duration <TIME>', 'duration of each measurement', duration({ usual: '3s' })),
-      bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ usual: 100 })),
-      inFlight: flag('--in-flight <N>', 'number of messages in flight', having(aboveZero, { usual: 256 })),
+      durationMs: flag('--duration <TIME>', 'duration of each measurement', duration({ defaultValue: '3s' })),
+      bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ defaultValue: 100 })),
+      inFlight: flag('--in-flight <N>', 'number of messages in flight', having(aboveZero, { defaultValue: 256 })),
     }),
     run: async (work, { durationMs, bytes, inFlight, ...targets }) =>
       (await import('./commands/measure-cluster.js')).measureCluster(work, targets, { durationMs, bytes, inFlight }),

@@ -36,14 +36,14 @@ const orderWaitMs = 5000;
 /** Maximum wait for the leader to start a document that is already in the registry. */
 const startMs = 3000;
 
-const scoped = { scope: list(text({ least: 0 }), { most: 1000 }) };
-const named = { ...scoped, name: text({ required: true, most: 300 }) };
-const paged = { state: choice(deviceStates), after: text({ least: 0, most: 1000 }), limit: count({ most: 500 }) };
+const scoped = { scope: list(text({ min: 0 }), { max: 1000 }) };
+const named = { ...scoped, name: text({ required: true, max: 300 }) };
+const paged = { state: choice(deviceStates), after: text({ min: 0, max: 1000 }), limit: count({ max: 500 }) };
 const inputs = {
   list: fields(scoped),
   named: fields(named),
   devices: fields({ ...named, ...paged }),
-  retry: fields({ ...named, device: text({ most: 1000 }) }),
+  retry: fields({ ...named, device: text({ max: 1000 }) }),
 };
 
 /** The handlers of the rollout service on any node. They forward calls to the leader, and wait while there is none. */

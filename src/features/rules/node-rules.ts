@@ -23,7 +23,7 @@ const optionFields = fields({
   ...runnerFields.shape,
   steps: map(code('a rule step with read and compile', isStep)),
   functions: map(callback()),
-  expressionStepsMax: count({ least: 100_000 }),
+  expressionStepsMax: count({ min: 100_000 }),
 });
 const filesField = list(text(), { expected: "an array of strings, such as ['cool.yaml']" });
 

@@ -189,7 +189,7 @@ export const operations = [
     input: fields({
       text,
       events: required('a list of { topic, value, atMs }', unchecked<TrialRequest['events']>()),
-      waitMs: optional('time that passes after the last event, such as 10m', duration({ least: 0 })),
+      waitMs: optional('time that passes after the last event, such as 10m', duration({ min: 0 })),
       answers: optional('the results of named steps', unchecked<Readonly<Record<string, unknown>>>()),
       devices: optional(
         'labels, settings, wanted and latest, by product/id',

@@ -7,7 +7,7 @@ import { aggregateKinds } from './machine/aggregates.js';
 import { totalKinds } from './machine/rule-plan.js';
 
 const time = (expected: string): Field<unknown, number, 'optional'> => duration({ expected, bare: 'refused' });
-const timeoutMs = duration({ usual: '10s', most: 2 ** 31 - 1, expected: 'a timeout, such as 10s' });
+const timeoutMs = duration({ defaultValue: '10s', max: 2 ** 31 - 1, expected: 'a timeout, such as 10s' });
 const timeZone = text({ expected: 'a time zone, such as Europe/Berlin' });
 const url = secret(
   'a URL that begins with http:// or https:// and a host without {expressions} or password',
@@ -63,9 +63,9 @@ export const commandFields = fields(
     /** The topic for the device's response, or for the reason why there is none. */
     answerTo: topic('a topic, such as /answer/{device}'),
     /** Whether the step waits for the response, or only until the command is sent. */
-    wait: choice(['replied', 'sent'], { usual: 'replied' }),
+    wait: choice(['replied', 'sent'], { defaultValue: 'replied' }),
     /** Whether a command to a device that is offline fails, or is queued until the device returns. */
-    ifOffline: choice(['fail', 'keep'], { usual: 'fail' }),
+    ifOffline: choice(['fail', 'keep'], { defaultValue: 'fail' }),
     /** With `ifOffline: keep`: how long the command stays queued. */
     keepMs: duration({ expected: 'how long the command is kept, such as 1h' }),
   },
@@ -93,7 +93,7 @@ export const httpFields = fields(
     /** The request URL. It may contain secrets, and `{expressions}` after the host. */
     url: required(url),
     /** The HTTP method. */
-    method: choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE'], { usual: 'POST' }),
+    method: choice(['POST', 'GET', 'PUT', 'PATCH', 'DELETE'], { defaultValue: 'POST' }),
     /** Headers by name. Their values may contain secrets and `{expressions}`. */
     headers: map(headerField),
     /**
@@ -188,16 +188,16 @@ function queue(kind: string) {
 export const retryFields = retry({ attempts: 3, backoff: '1s', backoffMax: '1m', attemptsMax: 21 });
 
 /** The short form of `retry`: the number of attempts after the first one. */
-export const retriesField = count({ least: 0, most: 20, expected: 'a number of retries from 0 to 20' });
+export const retriesField = count({ min: 0, max: 20, expected: 'a number of retries from 0 to 20' });
 
 /** The older form of `retry`. `times` is the number of attempts after the first one. */
 export const timesFields = fields(
   {
     times: required(retriesField),
     wait: duration({
-      usual: '1s',
+      defaultValue: '1s',
       bare: 'refused',
-      most: '1m',
+      max: '1m',
       expected: 'the time before the first retry, such as 1s',
     }),
   },
@@ -259,11 +259,11 @@ export const stepFields = fields(
     /** The step runs for each `item` of this array, in order, up to 10,000. */
     forEach: expression('an expression that gives a list'),
     /** Continues with the next step even if this one fails. */
-    optional: boolean({ usual: false }),
+    optional: boolean({ defaultValue: false }),
     /** Waits before the next step. */
     delay: duration({
       bare: 'refused',
-      most: '1h',
+      max: '1h',
       expected: 'a time, such as 5s; an alarm with "for" or "silent" can wait longer',
     }),
     ...actionFields,
@@ -278,7 +278,7 @@ export const escalationFields = fields(
   {
     /** The step runs if the alarm is still unacknowledged this long after it was raised. */
     after: required(
-      duration({ bare: 'refused', least: '1s', most: '30d', expected: 'the time since the raise, such as 15m' }),
+      duration({ bare: 'refused', min: '1s', max: '30d', expected: 'the time since the raise, such as 15m' }),
     ),
     ...stepFields.shape,
   },
@@ -338,10 +338,10 @@ export const totalFields = fields(
     maxAge: time('the age up to which a value counts, such as 15m'),
     /** The interval between totals. */
     every: duration({
-      usual: '10s',
+      defaultValue: '10s',
       bare: 'refused',
-      least: '1s',
-      most: '1d',
+      min: '1s',
+      max: '1d',
       expected: 'the time between two totals, such as 1m',
     }),
   },
@@ -367,7 +367,7 @@ export const alarmFields = fields(
     clearFor: wait('the time for which the alarm must be over, such as 1m'),
     /** How many times `raise` must be true during `within`. */
     times: count({
-      most: 1000,
+      max: 1000,
       expected: 'how often raise must be true, such as 3, and at most 1000; count more in a window',
     }),
     /** The period within which `raise` must be true `times` times. */
@@ -375,7 +375,7 @@ export const alarmFields = fields(
     /** Replaces `raise`: raises the alarm after this long without an event. It is a duration or an expression. */
     silent: wait('the time without an event, such as 10m'),
     /** The interval between reminders. */
-    repeat: duration({ bare: 'refused', least: '1m', expected: 'the time between two reminders, such as 15m' }),
+    repeat: duration({ bare: 'refused', min: '1m', expected: 'the time between two reminders, such as 15m' }),
     /**
      * How conditions treat missing and `null` values. With `evaluate`, `null` is an ordinary value, and
      * `has(x) && x > 80` is false if `x` is missing. With `unknown`, the result is unknown in both cases, so the alarm
@@ -384,7 +384,7 @@ export const alarmFields = fields(
      */
     ifMissing: choice(['unknown', 'evaluate']),
     /** A fixed severity, or an object that maps each severity to the condition under which it applies. */
-    severity: either([choice(alarmSeverities), severityFields], { usual: 'warning' }),
+    severity: either([choice(alarmSeverities), severityFields], { defaultValue: 'warning' }),
   },
   { expected: 'an alarm, such as { raise: value.properties.temperature > 80, for: 30s } or { silent: 10m }' },
 );
@@ -433,10 +433,10 @@ export const ruleFields = fields(
     time: expression('an expression that gives milliseconds since 1970, such as value.timeMs'),
     /** With `time`: how long to wait for older events. */
     late: duration({
-      usual: '5s',
+      defaultValue: '5s',
       bare: 'refused',
-      least: 0,
-      most: '1d',
+      min: 0,
+      max: '1d',
       expected: 'how long to wait for late events, such as 10s',
     }),
     /** Joins a table row, the last value of a topic or a shared map entry, each under a name. */
@@ -458,7 +458,7 @@ export const ruleFields = fields(
     /** An expression that returns the key of the published event. @defaultValue `each` */
     key: expression('an expression that gives a string'),
     /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
-    placement: choice(['one', 'spread'], { usual: 'one' }),
+    placement: choice(['one', 'spread'], { defaultValue: 'one' }),
     /**
      * Ensures that a key never has two owners. Processing stops in a part of the cluster that has no majority.
      * @defaultValue false; with the node option `copies`, true for a rule with state

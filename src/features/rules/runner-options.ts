@@ -33,13 +33,13 @@ export interface RuleRunnerDeps {
 /** How rules run. */
 export const runnerFields = fields({
   /** Maximum number of keys per rule on this node. Beyond it, the least recently used key is evicted, unless it has a timer or an alarm. */
-  keysMax: count({ usual: 100_000 }),
+  keysMax: count({ defaultValue: 100_000 }),
   /** Maximum number of events that one rule handles concurrently. Only steps that wait, such as commands, reach this number. */
-  concurrencyMax: count({ usual: 256 }),
+  concurrencyMax: count({ defaultValue: 256 }),
   /** Maximum number of queued events per rule. Beyond it the oldest ones are dropped and counted as lost. */
-  queueMax: count({ usual: 4096 }),
+  queueMax: count({ defaultValue: 4096 }),
   /** Maximum time that `stop` waits for running commands. */
-  drainMs: duration({ usual: '2s', least: 0 }),
+  drainMs: duration({ defaultValue: '2s', min: 0 }),
 });
 
 /** How rules run. */

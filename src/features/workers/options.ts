@@ -19,17 +19,17 @@ export const takeFields = fields({
   group: optional('join this group; needs topics'),
   topics: optional('the patterns that the group subscribes to', names),
   strategy: optional('the strategy of the group; random by default', choice(groupStrategies)),
-  concurrency: optional('maximum number of unsettled tasks; limit or 1 by default', count({ most: tasksMax })),
-  leaseMs: optional('the time to settle or renew a task', duration({ usual: '30s', least: '1s', most: '12h' })),
-  limit: optional('end the response after this many tasks', count({ most: tasksMax })),
-  waitMs: optional('end the response after the first tasks, or after this time', duration({ least: '1s', most: '1h' })),
+  concurrency: optional('maximum number of unsettled tasks; limit or 1 by default', count({ max: tasksMax })),
+  leaseMs: optional('the time to settle or renew a task', duration({ defaultValue: '30s', min: '1s', max: '12h' })),
+  limit: optional('end the response after this many tasks', count({ max: tasksMax })),
+  waitMs: optional('end the response after the first tasks, or after this time', duration({ min: '1s', max: '1h' })),
 });
 
 /** A worker's request for work. */
 export type Take = Resolved<typeof takeFields>;
 
 const entryFields = fields({
-  id: required('the id of a task, or for stop that of the event ready', text({ most: 1024 })),
+  id: required('the id of a task, or for stop that of the event ready', text({ max: 1024 })),
   result: optional('the result of the task', data()),
   error: optional('fails the attempt with this message'),
   code: optional('the code of the error', choice(['invalid-value', 'unauthorized', 'not-found', 'conflict'])),
@@ -44,5 +44,5 @@ export type SettleEntry = Resolved<typeof entryFields>;
 
 /** The body of `settle`. */
 export const settleFields = fields({
-  tasks: required('an entry with only an id completes its task', list(entryFields, { most: tasksMax })),
+  tasks: required('an entry with only an id completes its task', list(entryFields, { max: tasksMax })),
 });

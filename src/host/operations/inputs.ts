@@ -9,7 +9,7 @@ type Described<F extends Field, Is extends Presence = PresenceIn<F>> = Field<Giv
 type Text<Is extends Presence> = Field<string, string, Is>;
 
 /** Any string, even an empty one. The handler can give a better error than a length check could. */
-export const anyText = text({ least: 0 });
+export const anyText = text({ min: 0 });
 
 /** A required input. It is a string unless `field` says otherwise. */
 export function required(about: string): Text<'required'>;
@@ -33,7 +33,7 @@ export function flag(spelling: string, about: string, { form, traits }: Field = 
 }
 
 /** A non-negative integer. */
-export const whole = count({ least: 0, expected: 'an integer' });
+export const whole = count({ min: 0, expected: 'an integer' });
 
 /** A point in time. JSON may also give it in milliseconds since 1970, as responses do. */
 export const instant = either([anyText, whole], { expected: 'a date, or milliseconds since 1970' });
@@ -42,19 +42,19 @@ export const instant = either([anyText, whole], { expected: 'a date, or millisec
 export const aboveZero = count({ expected: 'an integer above 0' });
 
 /** A flag without a value. */
-export const toggle = boolean({ usual: false });
+export const toggle = boolean({ defaultValue: false });
 
 /** The flag `--json`. */
 export const json = flag('--json', 'print JSON lines', toggle);
 
 /** The strings of a flag that can be repeated. */
-export const repeated = list(anyText, { usual: [] });
+export const repeated = list(anyText, { defaultValue: [] });
 
 /** A short list of names. */
-export const names = list(anyText, { most: 100 });
+export const names = list(anyText, { max: 100 });
 
 /** `NAME=VALUE` strings, converted to an object. `what` names the pair in errors. */
-export function pairs(what: string): Field<readonly string[], Readonly<Record<string, string>>, 'usual'> {
+export function pairs(what: string): Field<readonly string[], Readonly<Record<string, string>>, 'defaulted'> {
   return converted(repeated, (texts) => readPairs(texts, what));
 }
 

@@ -42,7 +42,7 @@ const guestFields = fields({
   /** For nodes with `tls`: PEM strings or paths. The certificate may have any name. @defaultValue no TLS */
   tls: nodeFields.shape.tls,
   /** Connection timeout for each address. 500ms to 10s is sensible. */
-  timeoutMs: duration({ usual: '2s', most: waitMaxMs, hasFractions: true }),
+  timeoutMs: duration({ defaultValue: '2s', max: waitMaxMs, hasFractions: true }),
 });
 
 /** Options of `connectGuest`. */

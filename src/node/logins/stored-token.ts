@@ -24,7 +24,7 @@ export const tokenRights = fields({
   join,
 });
 
-const time = having(count({ least: 0 }), { required: true });
+const time = having(count({ min: 0 }), { required: true });
 const storedFields = fields({
   user: text({ required: true }),
   label: text({ required: true }),

@@ -90,7 +90,7 @@ export const linkTlsFields = fields({
     checkPem,
   ),
   /** Requests a certificate from other nodes too. */
-  mutual: boolean({ usual: true }),
+  mutual: boolean({ defaultValue: true }),
   /** The passphrase of an encrypted `key`. */
   passphrase: secret({ variable: 'SCALEBUS_TLS_PASSPHRASE' }),
   /** The certificate revocation list. */
@@ -119,7 +119,7 @@ export const memberFields = fields({
    * The port to listen on, for UDP and TCP. If it is taken, `start()` rejects with `address-in-use`. 0 takes any free port.
    * @defaultValue the first free port from 7700 to 7715 with `local()`, otherwise 7700
    */
-  port: count({ least: 0, most: 65_535 }),
+  port: count({ min: 0, max: 65_535 }),
   /** The address that other nodes use for this node. Needed behind NAT and in containers with mapped ports. @defaultValue `host` and `port` */
   advertise: converted(
     address({
@@ -150,7 +150,7 @@ export const memberFields = fields({
    * @defaultValue gossip finds the nodes
    */
   nodes: converted(
-    list(staticNode, { most: 1000, expected: 'a list of { name, address } with at most 1000 nodes' }),
+    list(staticNode, { max: 1000, expected: 'a list of { name, address } with at most 1000 nodes' }),
     (nodes) => {
       const twice = nodes.find(({ name }, index) => nodes.findIndex((other) => other.name === name) < index);
       if (twice === undefined) return nodes;
@@ -161,17 +161,17 @@ export const memberFields = fields({
    * Makes `start()` reject with `join-failed` when no seed responds in time. Without it the node starts alone and keeps
    * trying.
    */
-  joinRequired: boolean({ usual: false }),
+  joinRequired: boolean({ defaultValue: false }),
   /**
    * Time that `start()` waits for a seed. A lower value starts the first node of a cluster sooner, and a higher one waits for slow seeds.
    * @defaultValue 300ms with `local()`, 3s with `lan()`, 10s with `wan()`
    */
-  joinTimeoutMs: duration({ most: '10m' }),
+  joinTimeoutMs: duration({ max: '10m' }),
   /** The name of the cluster, 1 to 64 bytes. Nodes with different labels ignore each other. It is not a secret. */
   label: having(
     textThat('1 to 64 bytes of text', (label) => label !== '' && utf8Length(label) <= 64),
     {
-      usual: 'scalebus',
+      defaultValue: 'scalebus',
       flag: '--label <LABEL>',
       variable: 'SCALEBUS_LABEL',
       about: 'name of the cluster; nodes with other labels are ignored',
@@ -188,21 +188,21 @@ export const memberFields = fields({
     about: 'secret of the cluster; needed beyond loopback; SCALEBUS_KEY is safer',
   }),
   /** Up to two additional keys that other nodes may use during a key rotation. */
-  acceptedKeys: list(keyField, { most: 2, expected: 'a list of at most 2 keys' }),
+  acceptedKeys: list(keyField, { max: 2, expected: 'a list of at most 2 keys' }),
   /**
    * Refuses nodes, edges and CLI commands that use the handshake of older releases, in which the dialed node proves its
    * key first. That handshake gives anyone who can reach the port a proof against which to test guessed keys. Enable
    * this option once all of them are upgraded.
    */
   refuseOldHandshake: boolean({
-    usual: false,
+    defaultValue: false,
     flag: '--refuse-old-handshake',
     variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
     about: 'refuse earlier releases, whose handshake lets unauthenticated peers guess the key',
   }),
   /** Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed networks only. */
   insecure: boolean({
-    usual: false,
+    defaultValue: false,
     flag: '--insecure',
     variable: 'SCALEBUS_INSECURE',
     about: 'listen beyond loopback without a key, and accept every device',
@@ -222,7 +222,7 @@ export const memberFields = fields({
    */
   rsocketForwarding: boolean(),
   /** The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower and refuses values above 16 MiB. */
-  engine: choice(['scalebus', 'rsocket-js'], { usual: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
+  engine: choice(['scalebus', 'rsocket-js'], { defaultValue: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
   /** Short strings that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */
   tags: tagsField,
 });
@@ -238,7 +238,7 @@ export const processFields = fields({
    * The node logs a warning when it has more peers than this. It keeps a link to each peer, and each link costs memory
    * and CPU time.
    */
-  linksMax: count({ usual: 200, most: 10_000 }),
+  linksMax: count({ defaultValue: 200, max: 10_000 }),
   /**
    * How long the process stays awake after sending over a link, in `us` or `ms`, up to `10ms`. With few concurrent
    * calls, `500us` can raise the call rate. The process then uses up to one core, so do not set it if all cores are
@@ -247,15 +247,15 @@ export const processFields = fields({
    */
   awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
-  awakeMaxUs: count({ least: 0, most: awakeUsMax }),
+  awakeMaxUs: count({ min: 0, max: awakeUsMax }),
   /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
-  drainMs: duration({ usual: '5s', least: 0, most: '10m' }),
+  drainMs: duration({ defaultValue: '5s', min: 0, max: '10m' }),
   /**
    * During `stop()`, a streaming call without a deadline is ended once it has been idle for this long. Set it to the
    * value of `drain` if an export may pause for longer.
    * @defaultValue `3s`, at most half of `drain`
    */
-  drainIdleMs: duration({ least: 0, most: '10m' }),
+  drainIdleMs: duration({ min: 0, max: '10m' }),
   /**
    * When `onStop` hooks run. With `handlers-first`, they run after the handlers have finished, so they can close
    * resources that the handlers use. With `modules-first`, they run while events and calls from other nodes still
@@ -268,24 +268,24 @@ export const processFields = fields({
    * logins that use the most memory. Set it to `false` if your own code uses that much of the heap. Quotas and the
    * estimates of the heap guard still apply.
    */
-  closeNearHeapLimit: boolean({ usual: true }),
+  closeNearHeapLimit: boolean({ defaultValue: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
-  exposeStacks: boolean({ usual: false }),
+  exposeStacks: boolean({ defaultValue: false }),
   /**
    * For tests: treats the values of local calls, events and requests as if they were sent to another node. Class
    * instances are converted, and values that cannot be sent are refused.
    */
-  checkValues: boolean({ usual: false }),
+  checkValues: boolean({ defaultValue: false }),
   /**
    * Propagates `meta`, deadline, cancellation and trace from each handler to what it sends; see `node.context`. On Node
    * 20 this makes every promise of the process a little slower.
    */
-  context: boolean({ usual: false }),
+  context: boolean({ defaultValue: false }),
   /**
    * Functions that run around each handler of the program, of every kind; the first is the outermost. Setting this
    * enables `context`.
    */
-  middleware: list(callback<Middleware>(), { usual: [], expected: 'a list of functions' }),
+  middleware: list(callback<Middleware>(), { defaultValue: [], expected: 'a list of functions' }),
   /** How calls behave: deadlines, selection, retries, interceptors, limits. */
   rpc: rpcFields,
   /** How the event bus behaves: hooks, checks of values, limits for each peer. */
@@ -294,11 +294,11 @@ export const processFields = fields({
    * `false` disables code generation at run time, which slows down encoding. The node detects automatically if the
    * process forbids code generation from strings.
    */
-  codeGeneration: boolean({ usual: true }),
+  codeGeneration: boolean({ defaultValue: true }),
   /**
    * Compiles an encoder for each common event shape. `false` is slower, but saves memory and can help with debugging.
    */
-  compiledShapes: boolean({ usual: true }),
+  compiledShapes: boolean({ defaultValue: true }),
   /**
    * Receives the node's log output: `new JsonLogger()`, a pino, winston or NestJS logger, or any object with `error`,
    * `warn`, `info` and `debug`. `false` discards it.
@@ -342,7 +342,7 @@ export function toMicroseconds(time: string): number {
 }
 
 function textThat(expected: string, holds: (given: string) => boolean): Field<string, string, 'optional'> {
-  return converted(text({ least: 0 }), (given) => {
+  return converted(text({ min: 0 }), (given) => {
     if (holds(given)) return given;
     throw new Error(`give ${expected}, not ${describeGiven(given)}`);
   });

@@ -16,10 +16,10 @@ export const dataKeyFields = fields({
    * nodes. Keep a copy, because no backup can be restored without it.
    * @defaultValue none: secrets are stored as plain text, and the node warns
    */
-  dataKey: secret({ least: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
+  dataKey: secret({ min: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
   /** Up to eight keys used only for decryption, during a data key rotation or to read an old backup. */
-  earlierDataKeys: list(secret({ least: lengthMin }), {
-    most: earlierMax,
+  earlierDataKeys: list(secret({ min: lengthMin }), {
+    max: earlierMax,
     expected: 'a list of at most 8 keys',
     variable: 'SCALEBUS_EARLIER_DATA_KEYS',
   }),

@@ -50,7 +50,7 @@ export const nodeFields = fields({
    * Live subscribers are not delayed. Lower it for battery-powered devices, at the cost of CPU time; `0` disables it.
    * Use the same value on all nodes.
    */
-  lingerMaxMs: duration({ usual: '200ms', least: 0, most: '1s' }),
+  lingerMaxMs: duration({ defaultValue: '200ms', min: 0, max: '1s' }),
   /**
    * Records the readings, events, commands, connects and alarms of all devices, for `node.history`. A duration sets how
    * long they are kept. Needs `data`, and the same value on all nodes that have a data directory.
@@ -96,6 +96,6 @@ export const nodeFields = fields({
    * Maximum bandwidth for moving keys to other nodes, in bytes per second. A quarter of the network's bandwidth is a
    * good value. Records that a call is waiting for are not throttled.
    */
-  transferBytesPerSecond: size({ usual: 32_000_000, least: 1000, most: 1e11 }),
+  transferBytesPerSecond: size({ defaultValue: 32_000_000, min: 1000, max: 1e11 }),
   ...processFields.shape,
 });

@@ -8,8 +8,8 @@ const tagsMax = 32;
 
 /** The option `tags`. */
 export const tagsField = converted(
-  map(text({ least: 0 }), {
-    usual: {},
+  map(text({ min: 0 }), {
+    defaultValue: {},
     expected: "an object of strings, such as { zone: 'a' }",
     flag: '--tag <NAME=VALUE>',
     variable: 'SCALEBUS_TAGS',

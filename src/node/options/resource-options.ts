@@ -12,7 +12,7 @@ export const resourceFields = fields(
      * The key that authorizes JavaScript in applied documents. The node runs only code that was signed with this key.
      * @defaultValue no code runs
      */
-    codeKey: secret({ least: 16, variable: 'SCALEBUS_CODE_KEY' }),
+    codeKey: secret({ min: 16, variable: 'SCALEBUS_CODE_KEY' }),
     /** Steps for rules. @defaultValue only the built-in steps */
     steps: code<RuleSteps>('an object', isObject),
     /** Functions for the expressions of rules. @defaultValue only the built-in functions */
@@ -23,11 +23,11 @@ export const resourceFields = fields(
      * `too-large`. A limit of 2,000,000 is meant to keep each event loop turn below 100 ms.
      * @defaultValue no limit, and a warning above 2,000,000
      */
-    expressionStepsMax: count({ least: 100_000, variable: 'SCALEBUS_EXPRESSION_STEPS_MAX' }),
+    expressionStepsMax: count({ min: 100_000, variable: 'SCALEBUS_EXPRESSION_STEPS_MAX' }),
     /** The device protocol for gateways whose document does not specify one. @defaultValue JSON */
     protocol: code<DeviceProtocol>('an object', isObject),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 /** The code, extensions and limits that apply to resource documents on this node. */

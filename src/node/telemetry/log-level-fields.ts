@@ -5,7 +5,7 @@ import type { MissingNode } from '../../host/operations/ask-nodes.js';
 import { optional, required } from '../../host/operations/inputs.js';
 
 /** Duration of a log level change. A change always expires, so that a forgotten `debug` does not fill a disk. */
-export const levelDuration = duration({ usual: '15m', least: '1s', most: '24h' });
+export const levelDuration = duration({ defaultValue: '15m', min: '1s', max: '24h' });
 
 /** A level, or `default` for the level with which a node started. */
 export const wantedLevel = choice([...logLevels, 'default']);

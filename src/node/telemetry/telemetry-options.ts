@@ -6,16 +6,16 @@ export const telemetryFields = fields(
   {
     /** Passes the spans of events, devices, rules, bridges and streams to the OpenTelemetry SDK of the process. */
     sdk: boolean({
-      usual: false,
+      defaultValue: false,
       flag: '--trace',
       variable: 'SCALEBUS_TRACE',
       key: 'trace',
       about: 'pass spans to the OpenTelemetry SDK of this process',
     }),
     /** Publishes on `/trace/**` and `/logging/**` while somebody subscribes there. */
-    follow: boolean({ usual: true }),
+    follow: boolean({ defaultValue: true }),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 /** Where the spans and log lines of a node go. */

@@ -79,7 +79,7 @@ export const operations = [
       name: required('the lock'),
       sessionMs: optional(
         'time after which the place of a silent holder is free',
-        duration({ usual: '5s', least: 500, most: '10m' }),
+        duration({ defaultValue: '5s', min: 500, max: '10m' }),
       ),
     }),
     http: 'POST /api/registry/lock',

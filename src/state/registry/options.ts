@@ -44,7 +44,7 @@ export const registryFields = fields(
      * @defaultValue the voters that other members announce
      */
     voters: either([choice(['self']), voterList], {
-      usual: [],
+      defaultValue: [],
       expected: "an array of strings, such as ['10.0.0.1:7700'], or self",
     }),
     /** Another store instead of the voters. @defaultValue the embedded registry */
@@ -53,15 +53,15 @@ export const registryFields = fields(
      * The session timeout, after which an unresponsive node loses its locks and ephemeral keys. Use 5s to 30s; with
      * less, locks can be lost during an election.
      */
-    sessionMs: duration({ usual: '10s', least: 500, most: '10m' }),
+    sessionMs: duration({ defaultValue: '10s', min: 500, max: '10m' }),
     /** The interval between renewals of the session, at most a third of `session`. @defaultValue a fifth of `session` */
-    heartbeatMs: duration({ least: 10 }),
+    heartbeatMs: duration({ min: 10 }),
     /** The deadline of one call. */
-    timeoutMs: duration({ usual: '5s', least: 100, most: '10m' }),
+    timeoutMs: duration({ defaultValue: '5s', min: 100, max: '10m' }),
     /** What the node does when its session is lost: it stops, or it waits for the registry. */
-    onLost: choice(['stop', 'wait'], { usual: 'wait' }),
+    onLost: choice(['stop', 'wait'], { defaultValue: 'wait' }),
     /** What `start()` does if the registry does not respond: it resolves, it waits, or it rejects after `timeout`. */
-    onUnreachable: choice(['continue', 'wait', 'fail'], { usual: 'continue' }),
+    onUnreachable: choice(['continue', 'wait', 'fail'], { defaultValue: 'continue' }),
     /**
      * Registers this node in the service directory as an instance of this service, with the node's tags as its metadata
      * (`facts`).
@@ -69,7 +69,7 @@ export const registryFields = fields(
      */
     register: text({ expected: "the name of a service, such as 'worker'" }),
     /** Lets the only voter start with the readable part of corrupt data. Confirmed writes may be lost. */
-    acceptDamage: boolean({ usual: false }),
+    acceptDamage: boolean({ defaultValue: false }),
     ...storeFields.shape,
   },
   { prepare: withoutOtherStores },

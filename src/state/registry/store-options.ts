@@ -11,9 +11,9 @@ const orEmpty = (given: unknown): unknown => given ?? '';
 
 const login = {
   /** The user name at the server. */
-  username: text({ least: 0, prepare: orEmpty }),
+  username: text({ min: 0, prepare: orEmpty }),
   /** The password of `username`. A number is converted to a string. */
-  password: either([secret({ least: 0 }), code<number>('a number', Number.isSafeInteger)], {
+  password: either([secret({ min: 0 }), code<number>('a number', Number.isSafeInteger)], {
     expected: 'a string',
     prepare: orEmpty,
   }),
@@ -51,7 +51,7 @@ const etcdFields = fields({
 const zookeeperFields = fields({
   ...etcdFields.shape,
   /** Maximum request size. Keep it 10 % below `jute.maxbuffer` of the servers. @defaultValue 950000 */
-  requestBytesMax: size({ least: 10_000, most: 60_000_000 }),
+  requestBytesMax: size({ min: 10_000, max: 60_000_000 }),
 });
 
 const databaseFields = fields({
@@ -60,7 +60,7 @@ const databaseFields = fields({
   /** The prefix of the table names. @defaultValue `scalebus` */
   namespace: text({ pattern: /^[a-z][a-z\d_]{0,39}$/, expected: 'up to 40 lower-case letters, digits and _' }),
   /** The interval at which changes from other nodes are polled. @defaultValue 100ms */
-  pollMs: duration({ most: '10s' }),
+  pollMs: duration({ max: '10s' }),
   ...login,
 });
 

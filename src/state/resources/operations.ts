@@ -187,7 +187,7 @@ export const operations = [
         revision: flag(
           '--to <REVISION>',
           'restore this revision',
-          count({ least: 0, expected: 'a revision of the history' }),
+          count({ min: 0, expected: 'a revision of the history' }),
         ),
         wait,
         ...commitFlags,
@@ -359,7 +359,7 @@ function showResources(
   const { filter: id = '' } = toFilter(input);
   const isOne = id.includes('/');
   if (isOne && found.length === 0) throw new ClusterError('not-found', `there is no resource ${id}`);
-  const width = found.reduce((most, one) => Math.max(most, one.id.length), 0);
+  const width = found.reduce((max, one) => Math.max(max, one.id.length), 0);
   for (const one of found) {
     print(one, input.yaml || isOne ? ['---', one.text.replace(/\n$/, '')] : resourceToLine(one, width));
   }

@@ -5,7 +5,7 @@ import { accountFields } from '../../cluster/access/options.js';
 export const accountResource = fields({
   ...accountFields.shape,
   /** The key of the account, with at least 16 characters. An edge needs it, and it also works as a password. */
-  key: secret({ least: 16 }),
+  key: secret({ min: 16 }),
   /**
    * The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters. Only its
    * scrypt hash is stored.

@@ -137,7 +137,7 @@ export const operations = [
     usage: 'stream read <stream>',
     summary: 'print the events of a stream, and then follow new ones',
     flags: fields({
-      from: flag('--from <START>', starts, having(start, { usual: 'start' })),
+      from: flag('--from <START>', starts, having(start, { defaultValue: 'start' })),
       topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
       partition: flag('--partition <N>', 'only this partition, from 0', whole),
       countMax: flag('--count <N>', 'stop after N events', aboveZero),
@@ -185,7 +185,7 @@ export const operations = [
       topic,
       id,
       key: optional('events with the same key go to one partition, and are handled in order'),
-      headers: optional('strings that are stored with the event', map(anyText, { most: headersMax })),
+      headers: optional('strings that are stored with the event', map(anyText, { max: headersMax })),
       expect: optional('fails with conflict if the topic has a record after this sequence', whole),
     }),
     namedRight: ['append', 'stream'],

@@ -69,12 +69,12 @@ export const streamFields = fields({
    * readers get a gap; `refuse` makes `append` reject with `disk-full`. A strict stream never deletes records to free
    * disk space.
    */
-  whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
+  whenFull: choice(['drop-oldest', 'refuse'], { defaultValue: 'drop-oldest' }),
   /**
    * The durability that a receipt from `append` guarantees. `always`: the record survives a power failure. `interval`:
    * a power failure loses at most the last second. `never`: the record survives the end of the process.
    */
-  sync: choice(['always', 'interval', 'never'], { usual: 'always' }),
+  sync: choice(['always', 'interval', 'never'], { defaultValue: 'always' }),
   /**
    * Number of replicas. A receipt means that they have the record, and one of them takes over when the leader is lost.
    * With 3, appends continue while a lost replica is replaced. In a network partition, both sides may continue; their
@@ -93,13 +93,13 @@ export const streamFields = fields({
    * fixed when the stream is created.
    * @defaultValue the existing setting, otherwise none
    */
-  partitions: count({ least: 2, most: partitionsMax }),
+  partitions: count({ min: 2, max: partitionsMax }),
   /**
    * With `partitions`: the number of leading topic levels that determine the partition. With 3, all topics below
    * `/device/PRODUCT/ID` share one. It cannot be changed later.
    * @defaultValue the existing setting, otherwise the whole topic
    */
-  keyLevels: count({ most: 32 }),
+  keyLevels: count({ max: 32 }),
 });
 
 /** What a stream records and how long it keeps it, as a program gives it. */
@@ -125,19 +125,19 @@ export const consumerFields = fields({
   /** Only events on these patterns. @defaultValue all */
   topics: list(pattern, { single: true }),
   /** An event that is not acknowledged within this time is delivered again. */
-  ackWaitMs: duration({ usual: '30s', least: 100, most: '1d' }),
+  ackWaitMs: duration({ defaultValue: '30s', min: 100, max: '1d' }),
   /** How many times an event is delivered before it goes to the dead-letter stream, and the delays between attempts. */
   retry: retry({ attempts: 10, backoff: '1s', backoffMax: '5m' }),
   /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
   deadLetter: text(streamName),
   /** Maximum number of events being handled at the same time, across all members. */
-  inFlightMax: count({ usual: 1000, most: 100_000 }),
+  inFlightMax: count({ defaultValue: 1000, max: 100_000 }),
   /** The older name of `retry.attempts`. */
-  attemptsMax: count({ most: 1_000_000, isOld: true }),
+  attemptsMax: count({ max: 1_000_000, isOld: true }),
   /** The older name of `retry.backoff`. */
-  retryMs: duration({ most: '1d', isOld: true }),
+  retryMs: duration({ max: '1d', isOld: true }),
   /** The older name of `retry.backoffMax`. */
-  retryMaxMs: duration({ most: 2_000_000_000, isOld: true }),
+  retryMaxMs: duration({ max: 2_000_000_000, isOld: true }),
 });
 
 /**

@@ -47,11 +47,11 @@ export interface Explored {
 }
 
 const exploreFields = fields({
-  seeds: count({ usual: 50, least: 0 }),
-  firstSeed: count({ usual: 1 }),
-  steps: count({ usual: 8, most: 1000 }),
+  seeds: count({ defaultValue: 50, min: 0 }),
+  firstSeed: count({ defaultValue: 1 }),
+  steps: count({ defaultValue: 8, max: 1000 }),
   faults: list(choice(faultKinds)),
-  settleMs: duration({ usual: '1m' }),
+  settleMs: duration({ defaultValue: '1m' }),
   replay: converted(text(), textToPlan),
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof readField(value, 'throwIfAborted') === 'function'),
 });

@@ -20,25 +20,25 @@ const shortText = converted(anyText, (text) => {
   throw new Error('give at most 65000 bytes');
 });
 
-const qos = choice([0, 1, 2], { usual: 1 });
+const qos = choice([0, 1, 2], { defaultValue: 1 });
 
 const connProperties = fields(
   {
     /** How long the server keeps the session. A number means seconds. @defaultValue 1d; with `cleanStart`, 0 */
-    sessionExpiryInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
+    sessionExpiryInterval: duration({ bare: 's', min: 0, max: 0xffff_ffff * 1000 }),
     /** Maximum number of unacknowledged messages from the server. */
-    receiveMaximum: count({ usual: 1000, most: 0xffff }),
+    receiveMaximum: count({ defaultValue: 1000, max: 0xffff }),
     /** Maximum packet size that the bridge accepts. */
-    maximumPacketSize: size({ usual: '8MiB', least: 128, most: '32MiB' }),
+    maximumPacketSize: size({ defaultValue: '8MiB', min: 128, max: '32MiB' }),
     /** User properties of CONNECT. */
     userProperty: map(orEmpty(shortText)),
   },
-  { usual: {} },
+  { defaultValue: {} },
 );
 
 const willProperties = fields({
   /** How long the server waits before it publishes the will. A number means seconds. @defaultValue 0 */
-  willDelayInterval: duration({ bare: 's', least: 0, most: 0xffff_ffff * 1000 }),
+  willDelayInterval: duration({ bare: 's', min: 0, max: 0xffff_ffff * 1000 }),
 });
 
 const will = fields({
@@ -49,7 +49,7 @@ const will = fields({
   /** The QoS of the will. */
   qos,
   /** Whether the server retains the will. */
-  retain: boolean({ usual: false }),
+  retain: boolean({ defaultValue: false }),
   /** The MQTT 5 properties of the will. */
   properties: willProperties,
 });
@@ -57,17 +57,17 @@ const will = fields({
 /** The fields of an MQTT bridge, under the names that NanoMQ gives them. */
 export const mqttFields = fields({
   /** MQTT: 3 for MQTT 3.1, 4 for 3.1.1, or 5. */
-  protoVer: choice([3, 4, 5], { usual: 5 }),
+  protoVer: choice([3, 4, 5], { defaultValue: 5 }),
   /** MQTT and Kafka: the id of the client. @defaultValue made from the name of the bridge */
   clientId: having(shortText, { aliases: ['clientid'] }),
   /** MQTT: the client id of probes. @defaultValue `clientId` and `-probe` */
   probeClientId: having(shortText, { aliases: ['probe_clientid'] }),
   /** MQTT: begins each connection with a new session. */
-  cleanStart: boolean({ usual: false }),
+  cleanStart: boolean({ defaultValue: false }),
   /** MQTT: the keep-alive period. A number means seconds. */
-  keepalive: duration({ usual: '30s', bare: 's', least: 0, most: '65535s' }),
+  keepalive: duration({ defaultValue: '30s', bare: 's', min: 0, max: '65535s' }),
   /** MQTT: maximum number of unacknowledged messages. */
-  maxInflight: count({ usual: 1000, most: 65_000 }),
+  maxInflight: count({ defaultValue: 1000, max: 65_000 }),
   /**
    * MQTT 3: asks the server not to send the bridge's own messages back.
    * @defaultValue true if the bridge both forwards and subscribes
@@ -91,18 +91,18 @@ export const mqttRouteFields = fields({
 export const mqttSubscriptionFields = fields({
   ...mqttRouteFields.shape,
   /** MQTT 5: the server does not send the bridge's own messages back. */
-  noLocal: boolean({ usual: true, aliases: ['nolocal'] }),
+  noLocal: boolean({ defaultValue: true, aliases: ['nolocal'] }),
   /** MQTT 5: messages keep their retain flag. */
-  retainAsPublished: boolean({ usual: true }),
+  retainAsPublished: boolean({ defaultValue: true }),
   /** MQTT 5: retained messages are sent on every subscribe (0), only for a new subscription (1), or never (2). */
-  retainHandling: choice([0, 1, 2], { usual: 1 }),
+  retainHandling: choice([0, 1, 2], { defaultValue: 1 }),
 });
 
 const reading = {
   /** Kafka, RocketMQ and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
   group: anyText,
   /** Kafka, RocketMQ, Redis and JetStream: where a new group or consumer begins. */
-  start: choice(['earliest', 'latest'], { usual: 'earliest' }),
+  start: choice(['earliest', 'latest'], { defaultValue: 'earliest' }),
 };
 
 const mechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
@@ -117,19 +117,19 @@ const mechanism = converted(anyText, (text) => {
 export const kafkaFields = fields({
   clientId: mqttFields.shape.clientId,
   /** Kafka: the SASL mechanism: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`. */
-  sasl: having(mechanism, { usual: 'PLAIN' }),
+  sasl: having(mechanism, { defaultValue: 'PLAIN' }),
   /** How batches are compressed. HTTP supports only `none` and `gzip`. */
-  compression: choice(['none', 'gzip', 'snappy', 'lz4', 'zstd'], { usual: 'none' }),
+  compression: choice(['none', 'gzip', 'snappy', 'lz4', 'zstd'], { defaultValue: 'none' }),
   /** Kafka: enables the idempotent producer, so that the broker drops duplicate batches. */
-  idempotent: boolean({ usual: true }),
+  idempotent: boolean({ defaultValue: true }),
   /** Kafka: asks the broker to create a missing topic. */
-  createTopics: boolean({ usual: false }),
+  createTopics: boolean({ defaultValue: false }),
   /** Kafka: how a key selects a partition. */
-  partitioner: choice(['murmur2', 'crc32', 'round-robin'], { usual: 'murmur2' }),
+  partitioner: choice(['murmur2', 'crc32', 'round-robin'], { defaultValue: 'murmur2' }),
   /** Kafka: after this time without a heartbeat, the group reassigns the partitions to another member. */
-  sessionTimeoutMs: duration({ usual: '15s', least: '1s', bare: 'ms' }),
+  sessionTimeoutMs: duration({ defaultValue: '15s', min: '1s', bare: 'ms' }),
   /** Kafka: the largest size of a received batch after decompression. */
-  decodedMax: size({ usual: '64MiB', least: 1024, most: '1GiB' }),
+  decodedMax: size({ defaultValue: '64MiB', min: 1024, max: '1GiB' }),
   ...reading,
 });
 
@@ -142,7 +142,7 @@ export const kafkaForwardFields = fields({
 /** The fields of an HTTP bridge. */
 export const httpFields = fields({
   /** HTTP: the format of the request body. */
-  format: choice(['json', 'ndjson', 'elasticsearch', 'influx'], { usual: 'json' }),
+  format: choice(['json', 'ndjson', 'elasticsearch', 'influx'], { defaultValue: 'json' }),
   /** HTTP: headers of each request. Each value is a secret. */
   headers: map(orEmpty(bridgeSecret)),
   /** HTTP: signs each request, as Standard Webhooks describes. */
@@ -150,7 +150,7 @@ export const httpFields = fields({
   /** HTTP: the proxy URL, or `false`. @defaultValue `HTTP_PROXY` and `HTTPS_PROXY`, if `NODE_USE_ENV_PROXY=1` is set */
   proxy: either([choice([false]), bridgeSecret], { expected: 'an address or false' }),
   /** HTTP: how the body is compressed. */
-  compression: choice(['none', 'gzip'], { usual: 'none' }),
+  compression: choice(['none', 'gzip'], { defaultValue: 'none' }),
   /** HTTP: the path of a health endpoint that responds to GET. */
   healthPath: anyText,
 });
@@ -180,16 +180,16 @@ export const influxFields = fields({
   /** HTTP with `influx`: the fields that are written as integers. */
   integers: texts,
   /** HTTP with `influx`: each value inside an object or array is also a field, such as `ENERGY.Power`. */
-  paths: boolean({ usual: true }),
+  paths: boolean({ defaultValue: true }),
 });
 
 const each = fields({
   /** An expression for the object. */
   of: having(expression, { required: true, expected: 'an object, such as value.properties' }),
   /** The column for the name of a field. */
-  name: having(anyText, { usual: 'name' }),
+  name: having(anyText, { defaultValue: 'name' }),
   /** The column for its value. */
-  value: having(anyText, { usual: 'value' }),
+  value: having(anyText, { defaultValue: 'value' }),
 });
 
 const history = fields({
@@ -240,7 +240,7 @@ export const redisFields = fields(reading);
 /** The fields of an item of `subscription` in a Redis bridge. */
 export const redisRouteFields = fields({
   /** Redis: whether the remote topic is a stream or a channel. */
-  mode: choice(['stream', 'channel'], { usual: 'stream' }),
+  mode: choice(['stream', 'channel'], { defaultValue: 'stream' }),
 });
 
 /** The fields of an item of `forwards` in a Redis bridge. */
@@ -262,7 +262,7 @@ export const jetstreamFields = fields({
   /** JetStream: the domain that has the streams. @defaultValue that of the server */
   domain,
   /** JetStream: begins with TLS, for a server with `handshake_first`. */
-  handshakeFirst: boolean({ usual: false }),
+  handshakeFirst: boolean({ defaultValue: false }),
   start: reading.start,
 });
 
@@ -301,7 +301,7 @@ export const rocketmqClassicForwardFields = fields({
    * RocketMQ via name servers: the messages of a key wait while its broker is down. With `false`, they go to another
    * broker.
    */
-  ordered: boolean({ usual: true }),
+  ordered: boolean({ defaultValue: true }),
 });
 
 /** The fields of an item of `subscription` in a bridge to the name servers of RocketMQ. */

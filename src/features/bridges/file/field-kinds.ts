@@ -43,7 +43,7 @@ function toolsOf({ options }: Reading): GroupTools {
 }
 
 /** A string that may be empty. */
-export const anyText = text({ least: 0, expected: 'a string, in quotes if it begins with a brace' });
+export const anyText = text({ min: 0, expected: 'a string, in quotes if it begins with a brace' });
 
 /** One string, or a list of strings. */
 export const texts = list(anyText, { single: true });

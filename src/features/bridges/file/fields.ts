@@ -130,8 +130,8 @@ export class Fields implements BridgeSettings {
     return this.#one(name, choice(words));
   }
 
-  integer(name: string, least: number, most: number): number | undefined {
-    return this.#one(name, count({ least, most }));
+  integer(name: string, min: number, max: number): number | undefined {
+    return this.#one(name, count({ min, max }));
   }
 
   flag(name: string): boolean | undefined {
@@ -140,7 +140,7 @@ export class Fields implements BridgeSettings {
 
   duration(name: string, unitMs = 1): number | undefined {
     const bare = findNumber(this.text(name)) ?? -1;
-    return bare < 0 ? this.#one(name, duration({ least: 0 })) : Math.round(bare * unitMs);
+    return bare < 0 ? this.#one(name, duration({ min: 0 })) : Math.round(bare * unitMs);
   }
 
   secret(name: string): ReadText | undefined {

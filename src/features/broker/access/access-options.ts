@@ -10,13 +10,13 @@ export const authorizerFields = fields({
   /** TLS options for an `https://` URL. */
   tls: clientTls,
   /** Headers of each request, such as `authorization`. */
-  headers: map(secret({ least: 0 })),
+  headers: map(secret({ min: 0 })),
   /** Response timeout. When it expires, the client is disconnected. */
-  timeoutMs: duration({ usual: '5s' }),
+  timeoutMs: duration({ defaultValue: '5s' }),
   /** How long a decision about a topic is cached. With 0, the service is called for every message. */
-  cacheMs: duration({ usual: '1m', least: 0 }),
+  cacheMs: duration({ defaultValue: '1m', min: 0 }),
   /** Maximum number of cached decisions per connection. */
-  cacheMax: count({ usual: 32, most: 10_000 }),
+  cacheMax: count({ defaultValue: 32, max: 10_000 }),
 });
 
 /** The option `authorizer` with the defaults applied. */

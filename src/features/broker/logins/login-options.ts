@@ -42,9 +42,9 @@ export const jwtLoginFields = fields({
   /** The claim `aud` must have this value. */
   audience: text(),
   /** How long a token is accepted before its `nbf` and after its `exp`. @defaultValue 1m before `nbf`, and no time after `exp` */
-  clockToleranceMs: duration({ least: 0, most: '1d' }),
+  clockToleranceMs: duration({ min: 0, max: '1d' }),
   /** The claim that holds the user name, as a string or an integer. Use dots for nested claims, as in `device.serial`. */
-  userClaim: text({ usual: 'sub' }),
+  userClaim: text({ defaultValue: 'sub' }),
   /** A claim that must equal the client id. */
   clientIdClaim: text(),
 });
@@ -56,9 +56,9 @@ export const httpLoginFields = fields({
   /** TLS options for an `https://` URL. */
   tls: clientTls,
   /** Headers of each request, such as `authorization`. */
-  headers: map(secret({ least: 0 })),
+  headers: map(secret({ min: 0 })),
   /** Response timeout. */
-  timeoutMs: duration({ usual: '5s' }),
+  timeoutMs: duration({ defaultValue: '5s' }),
 });
 
 /** Runs a statement whose parameters are `?`, and returns its rows. */
@@ -75,11 +75,11 @@ export const sqlLoginFields = fields({
   /** Selects `permission`, `action` and `topic` of the rules of a client. */
   aclQuery: text(),
   /** The algorithm for hashes that do not specify one. */
-  hash: choice(['plain', 'md5', 'sha1', 'sha256', 'sha512'], { usual: 'sha256' }),
+  hash: choice(['plain', 'md5', 'sha1', 'sha256', 'sha512'], { defaultValue: 'sha256' }),
   /** Whether the salt comes before or after the password. */
-  saltPosition: choice(['prefix', 'suffix'], { usual: 'prefix' }),
+  saltPosition: choice(['prefix', 'suffix'], { defaultValue: 'prefix' }),
   /** Timeout for the database. */
-  timeoutMs: duration({ usual: '5s' }),
+  timeoutMs: duration({ defaultValue: '5s' }),
 });
 
 const noFields = fields({});

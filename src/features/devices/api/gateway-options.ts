@@ -10,15 +10,15 @@ export const gatewayLimits = fields({
    * `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an unconfirmed message again.
    * With the node option `copies` it also waits, for up to 20 s, until all streams, bridges and rules have the message.
    */
-  acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { usual: 'accepted' }),
+  acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { defaultValue: 'accepted' }),
   /** Timeout for a confirmation. 1s to 30s is sensible. */
-  acknowledgeTimeoutMs: duration({ usual: '5s' }),
+  acknowledgeTimeoutMs: duration({ defaultValue: '5s' }),
   /** Timeout for a device's reply to a command. An earlier deadline of the caller takes precedence. */
-  commandTimeoutMs: duration({ usual: '30s' }),
+  commandTimeoutMs: duration({ defaultValue: '30s' }),
   /** Maximum number of pending commands per device. Further ones are refused with `overloaded`. */
-  commandsPerDeviceMax: count({ usual: 32 }),
+  commandsPerDeviceMax: count({ defaultValue: 32 }),
   /** Maximum number of pending commands across all devices of this gateway. */
-  commandsMax: count({ usual: 10_000 }),
+  commandsMax: count({ defaultValue: 10_000 }),
   /** Resource limits per user on this listener. Anonymous clients share one quota. In a broker, the broker's `quotas` apply instead. */
   quotas: quotaFields,
 });

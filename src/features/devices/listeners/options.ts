@@ -26,27 +26,27 @@ export const listenerLimits = fields({
    * Maximum number of connections, datagram senders or logins. Further ones are refused, unless an unauthenticated
    * connection can be closed to make room.
    */
-  clientsMax: count({ usual: 20_000 }),
+  clientsMax: count({ defaultValue: 20_000 }),
   /**
    * Maximum size of a frame, datagram or body. A slow sender can occupy twice that memory. For a listener that is an
    * MQTT client, the default is 4MiB.
    */
-  messageBytesMax: size({ usual: '64KiB', most: deviceFrameBytesMax }),
+  messageBytesMax: size({ defaultValue: '64KiB', max: deviceFrameBytesMax }),
   /** Maximum buffer size per client, in each direction. */
-  bufferedBytesMax: size({ usual: '256KiB' }),
+  bufferedBytesMax: size({ defaultValue: '256KiB' }),
   /** Timeout for an outgoing connection, a TLS handshake or the `authenticate` hook. */
-  connectTimeoutMs: duration({ usual: '10s' }),
+  connectTimeoutMs: duration({ defaultValue: '10s' }),
   /** Timeout for the first readable message on a new connection. For HTTP, it applies to each request. */
-  firstMessageMs: duration({ usual: '1m' }),
+  firstMessageMs: duration({ defaultValue: '1m' }),
   /** A connection ends after this time without a readable message. */
-  idleMs: duration({ usual: '10m' }),
+  idleMs: duration({ defaultValue: '10m' }),
   /**
    * How long a device without a connection is considered online after each message. For a listener that is an MQTT
    * client, the default is no limit.
    */
-  onlineForMs: duration({ usual: '10m' }),
+  onlineForMs: duration({ defaultValue: '10m' }),
   /** How long an HTTP long poll waits for a command. */
-  pollMs: duration({ usual: '30s' }),
+  pollMs: duration({ defaultValue: '30s' }),
 });
 
 /** The options of every listener. */
@@ -54,7 +54,7 @@ export const commonFields = fields({
   ...gatewayFields.shape,
   ...listenerLimits.shape,
   /** Keeps the port and the device connections open, but accepts no messages. */
-  paused: boolean({ usual: false }),
+  paused: boolean({ defaultValue: false }),
 });
 
 const server = {
@@ -69,7 +69,7 @@ const server = {
     expected: "'certificate', 'directory', 'tokens' or a function",
   }),
   /** Allows a listener without logins on an address that other machines can reach. */
-  insecure: boolean({ usual: false }),
+  insecure: boolean({ defaultValue: false }),
 };
 
 const connected = {
@@ -101,11 +101,11 @@ export const modbusFields = fields({
   /** Modbus: the registers of each unit, by property. */
   registers: map(registerFields, { expected: 'properties with their registers, such as { voltage: { input: 0 } }' }),
   /** Modbus: the polling interval for each unit. */
-  everyMs: duration({ usual: '1s' }),
+  everyMs: duration({ defaultValue: '1s' }),
   /** Modbus: the response timeout. */
-  answerMs: duration({ usual: '1s' }),
+  answerMs: duration({ defaultValue: '1s' }),
   /** Modbus: maximum number of registers or bits in one request. */
-  blockMax: count({ usual: 125, most: 125 }),
+  blockMax: count({ defaultValue: 125, max: 125 }),
   /** Modbus: the delay between a response and the next request. @defaultValue none; 3.5 characters on a serial line */
   gapMs: duration(),
 });
@@ -113,17 +113,17 @@ export const modbusFields = fields({
 const modbusOverTcp = {
   ...modbusFields.shape,
   /** Modbus: the connection carries RTU frames, as with a converter or a modem that passes bytes through. */
-  rtu: boolean({ usual: false }),
+  rtu: boolean({ defaultValue: false }),
 };
 
 /** The settings of a serial line. It always has eight data bits. */
 export const serialFields = fields({
   /** Serial line: the baud rate. */
-  baud: count({ usual: 9600, least: 50, most: 4_000_000 }),
+  baud: count({ defaultValue: 9600, min: 50, max: 4_000_000 }),
   /** Serial line: the parity bit. */
-  parity: choice(['none', 'even', 'odd'], { usual: 'none' }),
+  parity: choice(['none', 'even', 'odd'], { defaultValue: 'none' }),
   /** Serial line: the number of stop bits. */
-  stopBits: choice([1, 2], { usual: 1 }),
+  stopBits: choice([1, 2], { defaultValue: 1 }),
 });
 
 /** The options that are specific to each transport. */

@@ -66,7 +66,7 @@ export const profileCommandFields = fields({
   /** How a reply is matched to its command. @defaultValue derived from `topics` */
   reply: choice(['id', 'next', 'none']),
   /** The quality of service of MQTT. */
-  qos: count({ least: 0, most: 1, usual: 1 }),
+  qos: count({ min: 0, max: 1, defaultValue: 1 }),
   /** Timeout for the reply. */
   timeoutMs: duration(),
 });

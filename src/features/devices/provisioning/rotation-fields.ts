@@ -7,7 +7,7 @@ export const rotationInputs = {
   overlapMs: flag(
     '--overlap <DURATION>',
     'how long the old secret stays valid; 1d by default',
-    duration({ least: 0, most: '365d' }),
+    duration({ min: 0, max: '365d' }),
   ),
 };
 

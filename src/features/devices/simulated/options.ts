@@ -30,50 +30,58 @@ export const simulationFlags = fields({
   brokers: flag(
     '--broker <URL>',
     'mqtt://HOST:PORT or mqtts://HOST:PORT, by default port 1883 of this machine; can be repeated',
-    list(text(), { single: true, least: 1, usual: ['mqtt://127.0.0.1:1883'] }),
+    list(text(), { single: true, min: 1, defaultValue: ['mqtt://127.0.0.1:1883'] }),
   ),
   /** The number of devices. Each needs one open file. @defaultValue 10, or all of `devices` */
-  count: flag('--count <N>', 'number of devices; 10, or all of --devices', count({ most: devicesMax })),
+  count: flag('--count <N>', 'number of devices; 10, or all of --devices', count({ max: devicesMax })),
   /** The prefix of the device ids, which is followed by a number. */
-  prefix: flag('--prefix <TEXT>', 'prefix of the device ids, followed by a number', text({ least: 0, usual: 'sim-' })),
+  prefix: flag(
+    '--prefix <TEXT>',
+    'prefix of the device ids, followed by a number',
+    text({ min: 0, defaultValue: 'sim-' }),
+  ),
   /** The number of the first device. */
-  first: flag('--first <N>', 'number of the first device', count({ least: 0, most: 1e12, usual: 1 })),
+  first: flag('--first <N>', 'number of the first device', count({ min: 0, max: 1e12, defaultValue: 1 })),
   /** The interval between reports of a device. */
-  everyMs: flag('--every <TIME>', 'interval between reports of a device', duration({ usual: '10s' })),
+  everyMs: flag('--every <TIME>', 'interval between reports of a device', duration({ defaultValue: '10s' })),
   /** The interval between events of a device, if the model has events. */
-  eventEveryMs: flag('--event-every <TIME>', 'interval between events of a device', duration({ usual: '10m' })),
+  eventEveryMs: flag('--event-every <TIME>', 'interval between events of a device', duration({ defaultValue: '10m' })),
   /** The QoS level of regular reports and events. All other messages use QoS 1. */
-  qos: flag('--qos <N>', 'quality of service of regular reports and events', choice([0, 1], { usual: 0 })),
+  qos: flag('--qos <N>', 'quality of service of regular reports and events', choice([0, 1], { defaultValue: 0 })),
   /** Maximum number of new connections per second, also after a failure. */
-  rate: flag('--rate <N>', 'maximum number of new connections per second', count({ usual: 500 })),
+  rate: flag('--rate <N>', 'maximum number of new connections per second', count({ defaultValue: 500 })),
   /** The fraction of the devices that fail, from 0 to 1. */
   failing: flag(
     '--failing <SHARE>',
     'fraction of devices that fail, such as 0.2',
-    number({ least: 0, most: 1, usual: 0 }),
+    number({ min: 0, max: 1, defaultValue: 0 }),
   ),
   /** The operations that fail on the devices selected by `failing`. */
   fails: flag(
     '--fails <WHAT>',
     'operation that fails: update, write or command; by default all; can be repeated',
-    list(choice(['update', 'write', 'command']), { single: true, usual: ['update', 'write', 'command'] }),
+    list(choice(['update', 'write', 'command']), { single: true, defaultValue: ['update', 'write', 'command'] }),
   ),
   /** The initial firmware version. */
-  firmware: flag('--firmware <VERSION>', 'initial firmware version', text({ usual: '1.0.0' })),
+  firmware: flag('--firmware <VERSION>', 'initial firmware version', text({ defaultValue: '1.0.0' })),
   /** The property that has the version. */
-  firmwareProperty: flag('--firmware-property <NAME>', 'property that has the version', text({ usual: 'firmware' })),
+  firmwareProperty: flag(
+    '--firmware-property <NAME>',
+    'property that has the version',
+    text({ defaultValue: 'firmware' }),
+  ),
   /** `auto` uses HTTP if the update order contains a URL, and otherwise downloads in chunks over MQTT. `skip` downloads nothing. */
   download: flag(
     '--download <HOW>',
     'auto uses HTTP if the update order contains a URL, and MQTT otherwise',
-    choice(['auto', 'mqtt', 'skip'], { usual: 'auto' }),
+    choice(['auto', 'mqtt', 'skip'], { defaultValue: 'auto' }),
   ),
   /** The chunk size for downloads over MQTT. */
-  partBytes: flag('--part <SIZE>', 'chunk size for downloads over MQTT', size({ usual: '16KiB', most: '1MiB' })),
+  partBytes: flag('--part <SIZE>', 'chunk size for downloads over MQTT', size({ defaultValue: '16KiB', max: '1MiB' })),
   /** The time that an installation takes. */
-  installMs: flag('--install <TIME>', 'time that an installation takes', duration({ least: 0, usual: '2s' })),
+  installMs: flag('--install <TIME>', 'time that an installation takes', duration({ min: 0, defaultValue: '2s' })),
   /** The random seed. The same seed produces the same values and the same failing devices. */
-  seed: flag('--seed <N>', 'random seed for the values and the failing devices', count({ least: 0, usual: 1 })),
+  seed: flag('--seed <N>', 'random seed for the values and the failing devices', count({ min: 0, defaultValue: 1 })),
 });
 
 /** The options of `simulateDevices`. */
@@ -85,7 +93,7 @@ export const simulationFields = fields({
   ),
   ...simulationFlags.shape,
   /** The ids, instead of `prefix` and `first`. */
-  devices: list(text(), { least: 1, most: devicesMax }),
+  devices: list(text(), { min: 1, max: devicesMax }),
   /** The password of all devices, or a function that returns it for an id. The user is `product/id`. */
   password: either([secret(), callback<(id: string) => string | undefined>()], { expected: 'a string or a function' }),
   /** The product's provisioning secret, which a device without a password uses to obtain one. */

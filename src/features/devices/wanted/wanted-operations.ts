@@ -29,7 +29,7 @@ const wanted = {
 
 const about = 'product/id, product/* or label=value';
 const options = {
-  tolerance: flag('--tolerance <NUMBER>', 'a reported number may differ by this much', number({ least: 0 })),
+  tolerance: flag('--tolerance <NUMBER>', 'a reported number may differ by this much', number({ min: 0 })),
   confirm: flag(
     '--confirm <BY>',
     'delivery: for devices that never report these values',

@@ -24,7 +24,7 @@ const queueFields = fields({
   /** What happens when the queue is full. @defaultValue `drop-oldest` */
   whenFull: choice(['drop-oldest', 'refuse']),
   /** Number of nodes that store the queue. @defaultValue 1; with the node option `copies`, its value */
-  copies: count({ most: 3 }),
+  copies: count({ max: 3 }),
 });
 
 /**
@@ -32,7 +32,7 @@ const queueFields = fields({
  */
 export const databaseFields = fields({
   /** The kind of database. TimescaleDB is `postgresql`. */
-  type: choice(['postgresql', 'clickhouse', 'influxdb'], { usual: 'postgresql' }),
+  type: choice(['postgresql', 'clickhouse', 'influxdb'], { defaultValue: 'postgresql' }),
   /** The server URL, including the database name, such as `postgresql://db/plant` or `http://clickhouse:8123/plant`. */
   server: lateSecret({ required: true }),
   /** The user name for the server. */
@@ -44,7 +44,7 @@ export const databaseFields = fields({
   /** The name prefix of the history's two tables. @defaultValue `history_` and the name of the history */
   table: text({ pattern: /^[a-z_][a-z\d_]{0,47}$/, expected: '1 to 48 small letters, digits or "_"' }),
   /** Timeout for one statement, and for writing one batch. */
-  sendTimeoutMs: duration({ usual: '30s', least: '1s', most: '1h' }),
+  sendTimeoutMs: duration({ defaultValue: '30s', min: '1s', max: '1h' }),
   /** The queue of reports waiting to be written to the database. */
   queue: queueFields,
 });

@@ -28,13 +28,13 @@ interface Extent {
 }
 
 const { history, from, to, zone, properties } = selectionShape;
-const shared = { ...callerShape, history, device: data({ required: true }), dryRun: boolean({ usual: false }) };
+const shared = { ...callerShape, history, device: data({ required: true }), dryRun: boolean({ defaultValue: false }) };
 const rangeFields = fields({ ...shared, from, to, time: data(), zone, properties });
 const moveFields = fields({
   ...shared,
   target: data({ required: true }),
-  meters: list(text({ most: readingLimits.pathLengthMax }), { usual: [], most: 1000 }),
-  merge: boolean({ usual: false }),
+  meters: list(text({ max: readingLimits.pathLengthMax }), { defaultValue: [], max: 1000 }),
+  merge: boolean({ defaultValue: false }),
 });
 const always = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
 

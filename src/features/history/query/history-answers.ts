@@ -75,9 +75,9 @@ const lookMs = 1000;
 
 const writeFields = fields({
   ...callerShape,
-  points: list(data(), { required: true, most: writtenPointsMax }),
-  dryRun: boolean({ usual: false }),
-  skipsFaults: boolean({ usual: false }),
+  points: list(data(), { required: true, max: writtenPointsMax }),
+  dryRun: boolean({ defaultValue: false }),
+  skipsFaults: boolean({ defaultValue: false }),
   source: text(),
 });
 const removeFields = fields({ ...callerShape, device: data({ required: true }) });

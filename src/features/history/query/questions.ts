@@ -30,7 +30,7 @@ export const entryKinds = ['event', 'command', 'connection', 'alarm'] as const;
 /** The ways to fill a period that has no readings. */
 export const fills = ['empty', 'previous', 'linear', 'zero'] as const;
 
-const name = text({ most: 1100 });
+const name = text({ max: 1100 });
 
 /** The fields that operations add to restrict a query to the permissions of a user. */
 export const callerShape = { scope: list(name), tenant: name };
@@ -38,18 +38,18 @@ export const callerShape = { scope: list(name), tenant: name };
 const rangeShape = {
   ...callerShape,
   product: name,
-  labels: map(text({ least: 0 }), { most: 100 }),
-  devices: list(name, { most: 1000 }),
+  labels: map(text({ min: 0 }), { max: 100 }),
+  devices: list(name, { max: 1000 }),
   parent: name,
   history: name,
   from: data(),
   to: data(),
-  zone: text({ usual: 'UTC', most: 100 }),
+  zone: text({ defaultValue: 'UTC', max: 100 }),
 };
 
 /** The fields that select readings. */
-export const selectionShape = { ...rangeShape, properties: list(name, { least: 1, most: 1000 }) };
-const pagingShape = { limit: count({ usual: 1000, most: 10_000 }), after: text({ least: 0, most: 10_000 }) };
+export const selectionShape = { ...rangeShape, properties: list(name, { min: 1, max: 1000 }) };
+const pagingShape = { limit: count({ defaultValue: 1000, max: 10_000 }), after: text({ min: 0, max: 10_000 }) };
 
 /** The fields of each kind of query. The node that runs a query validates them. */
 export const questions = {
@@ -59,15 +59,15 @@ export const questions = {
   entries: fields({
     ...rangeShape,
     ...pagingShape,
-    kinds: list(choice(entryKinds), { usual: entryKinds, most: 100 }),
+    kinds: list(choice(entryKinds), { defaultValue: entryKinds, max: 100 }),
     name,
   }),
   query: fields({
     ...selectionShape,
     every: data(),
-    aggregates: list(choice(aggregateNames), { usual: ['mean'], least: 1, most: 100 }),
-    by: text({ usual: 'device', pattern: /^(?:device|all|label:.+)$/s, expected: 'device, all or label:NAME' }),
-    fill: choice(fills, { usual: 'empty' }),
+    aggregates: list(choice(aggregateNames), { defaultValue: ['mean'], min: 1, max: 100 }),
+    by: text({ defaultValue: 'device', pattern: /^(?:device|all|label:.+)$/s, expected: 'device, all or label:NAME' }),
+    fill: choice(fills, { defaultValue: 'empty' }),
     state: data(),
     valuesMax: count(),
   }),

@@ -30,7 +30,7 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
       waitMs: flag(
         '--wait <TIME>',
         'time that passes after the last event, such as 10m',
-        duration({ least: 0, bare: 'refused' }),
+        duration({ min: 0, bare: 'refused' }),
       ),
       answers: flag('--answer <STEP=VALUE>', 'result of a named step; can be repeated', pairs('answer')),
       device: flag(

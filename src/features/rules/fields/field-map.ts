@@ -30,7 +30,7 @@ export class FieldMap<S extends Shape, F extends ReadableField> implements RuleF
     const declared = this.#shape[name];
     const field = declared?.traits.required === true ? this.required(name) : this.optional(name);
     if (declared === undefined || field !== undefined) return declared && field?.read(declared);
-    return declared.traits.usual === undefined ? undefined : read(declared, declared.traits.usual);
+    return declared.traits.defaultValue === undefined ? undefined : read(declared, declared.traits.defaultValue);
   }
 
   /** Returns the values of all fields. */

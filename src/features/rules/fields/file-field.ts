@@ -357,9 +357,9 @@ function describeName(given: string, known: readonly string[], mayBeSecret: bool
   return isHidden ? 'an unknown name without a value; put a string with a comma in quotes' : suggestName(given, known);
 }
 
-function describeTimes({ least, most }: { readonly least: number; readonly most: number }): string {
-  const limit = most < Number.MAX_SAFE_INTEGER ? `, ${durationToText(most)} or less` : '';
-  return `${least === 1 ? 'a number above 0' : `${durationToText(least)} or more,`} with ms, s, m, h or d${limit}`;
+function describeTimes({ min, max }: { readonly min: number; readonly max: number }): string {
+  const limit = max < Number.MAX_SAFE_INTEGER ? `, ${durationToText(max)} or less` : '';
+  return `${min === 1 ? 'a number above 0' : `${durationToText(min)} or more,`} with ms, s, m, h or d${limit}`;
 }
 
 /** Maximum number of named steps, and of `with` entries, in a new rule of a tenant. */

@@ -29,14 +29,14 @@ export const receiverResource = fields({
     /** The address of the sender. */
     from: having(address, { required: true }),
     /** The recipient's address, or an array of addresses. */
-    to: list(address, { required: true, single: true, least: 1, most: 100 }),
+    to: list(address, { required: true, single: true, min: 1, max: 100 }),
   }),
   /** Posts JSON with the text and the alarms. */
   webhook: fields({
     /** The request URL. */
     url,
     /** Headers by name. */
-    headers: map(lateSecret(), { most: 20 }),
+    headers: map(lateSecret(), { max: 20 }),
   }),
   /** Posts to a Slack channel. */
   slack: fields({
@@ -53,11 +53,11 @@ export const receiverResource = fields({
     /** The token of the bot. */
     token: lateSecret({ required: true }),
     /** The id of the chat, or `@name` of a channel. */
-    chat: text({ required: true, most: 100 }),
+    chat: text({ required: true, max: 100 }),
     /** The id of a topic in a forum. */
     thread: count(),
     /** The server of the Bot API. */
-    server: text({ usual: 'https://api.telegram.org', most: 200 }),
+    server: text({ defaultValue: 'https://api.telegram.org', max: 200 }),
   }),
   /** Posts to a DingTalk group through a custom robot. */
   dingtalk: fields({
@@ -78,23 +78,23 @@ export const receiverResource = fields({
   routes: list(
     fields({
       /** Only alarms with one of these severities. */
-      severity: list(choice(alarmSeverities), { single: true, least: 1 }),
+      severity: list(choice(alarmSeverities), { single: true, min: 1 }),
       /** Only alarms of these rules. */
-      rule: list(text({ most: 64 }), { single: true, least: 1, most: 100 }),
+      rule: list(text({ max: 64 }), { single: true, min: 1, max: 100 }),
       /** Only alarms of devices that have all these labels. Their names are case-insensitive, and their values are not. */
-      labels: map(text({ least: 0, most: 256 }), { most: 20 }),
+      labels: map(text({ min: 0, max: 256 }), { max: 20 }),
     }),
-    { single: true, most: 50 },
+    { single: true, max: 50 },
   ),
   /** How long to wait after the first alarm change, so that further changes are grouped into the same message. */
-  groupWaitMs: duration({ usual: '10s', least: 0, most: '1h' }),
+  groupWaitMs: duration({ defaultValue: '10s', min: 0, max: '1h' }),
   /**
    * Minimum interval between messages about alarms. A new critical alarm bypasses it if the previous message was less
    * urgent.
    */
-  groupIntervalMs: duration({ usual: '1m', least: '6s', most: '1d' }),
+  groupIntervalMs: duration({ defaultValue: '1m', min: '6s', max: '1d' }),
   /** Timeout for the server. Once a mail has been fully transmitted, the mail server has 10 minutes to confirm it. */
-  timeoutMs: duration({ usual: '10s', most: '25s' }),
+  timeoutMs: duration({ defaultValue: '10s', max: '25s' }),
   /** TLS options for the server. If set, mail is sent only over TLS. */
   tls: fields({
     /** The trusted CA certificates, in PEM format. @defaultValue those that Node.js trusts */

@@ -15,15 +15,15 @@ export const pastInputs = {
   from: required('a date, or a duration before now such as 30d', unchecked<string | number>()),
   to: optional('the end, which is not included; now by default', unchecked<string | number>()),
   zone: optional('the time zone of dates that name none; UTC by default'),
-  devices: optional('only these devices, as product/id', list(anyText, { least: 1, most: 1000 })),
-  deadlineMs: optional('the run is cut after this time; 50s by default', duration({ most: '10m' })),
+  devices: optional('only these devices, as product/id', list(anyText, { min: 1, max: 1000 })),
+  deadlineMs: optional('the run is cut after this time; 50s by default', duration({ max: '10m' })),
 };
 
 /** The flags that choose a part of the history. */
 export const pastFlags = {
   to: flag('--to <TIME>', 'with --from: the end, which is not included; now by default'),
   zone: flag('--zone <NAME>', 'with --from: the time zone of dates that specify none; UTC by default'),
-  only: flag('--only <PRODUCT/ID>', 'with --from: only this device; can be repeated', list(anyText, { most: 1000 })),
+  only: flag('--only <PRODUCT/ID>', 'with --from: only this device; can be repeated', list(anyText, { max: 1000 })),
   rule: flag('--rule <NAME>', 'with --from: the rule, if the file has several'),
 };
 

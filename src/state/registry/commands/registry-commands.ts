@@ -158,11 +158,11 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
       summary: 'run a command while a lock is held: lock NAME -- COMMAND',
       flags: fields({
         file,
-        waitMs: flag('--wait <TIME>', 'give up after this time, such as 30s; 0 tries once', duration({ least: 0 })),
+        waitMs: flag('--wait <TIME>', 'give up after this time, such as 30s; 0 tries once', duration({ min: 0 })),
         sessionMs: flag(
           '--session <TIME>',
           'time after which the lock of a killed holder is free',
-          duration({ usual: '5s' }),
+          duration({ defaultValue: '5s' }),
         ),
       }),
       run: (work, input) =>

@@ -24,7 +24,7 @@ export const resourceService = {
 /** The `before` input, which applies documents only if the resources are still as their author saw them. */
 export const beforeInput = optional(
   'by kind/name, the text that a resource must still have, as diff shows it; an empty one must not exist',
-  map(text({ least: 0 }), { most: 10_000 }),
+  map(text({ min: 0 }), { max: 10_000 }),
 );
 
 /** Header with the login that makes an unconfirmed change. An older node ignores it, and requires no confirmation. */

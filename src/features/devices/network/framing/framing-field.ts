@@ -18,7 +18,7 @@ import type { Framing } from '../../api/device.js';
 export const deviceFrameBytesMax = 16_777_216;
 
 /** A string, or bytes. */
-export const textOrBytes = either([text(), list(count({ least: 0, most: 255 })), bytes()], {
+export const textOrBytes = either([text(), list(count({ min: 0, max: 255 })), bytes()], {
   expected: String.raw`a string or bytes, such as "\r\n" or [0x7e]`,
 });
 
@@ -34,11 +34,11 @@ const delimiter = converted(textOrBytes, (given, { value }) => {
 
 const lengthFields = fields({
   /** The offset of the length field, in bytes. @defaultValue 0 */
-  at: count({ least: 0, most: 1024, takesNull: true }),
+  at: count({ min: 0, max: 1024, takesNull: true }),
   /** The size of a binary field. */
-  bytes: count({ most: 4 }),
+  bytes: count({ max: 4 }),
   /** The size of a field that is decimal text. */
-  digits: count({ most: 10 }),
+  digits: count({ max: 10 }),
   /** The lowest byte comes first. @defaultValue false */
   littleEndian: boolean({ takesNull: true }),
   /**
@@ -46,7 +46,7 @@ const lengthFields = fields({
    * the header.
    * @defaultValue 0
    */
-  adds: count({ least: -1034, most: 65_536, takesNull: true }),
+  adds: count({ min: -1034, max: 65_536, takesNull: true }),
 });
 
 const length = converted(lengthFields, (given) => {
@@ -56,7 +56,7 @@ const length = converted(lengthFields, (given) => {
 
 const framingFields = fields({
   /** Each frame has this size. */
-  size: size({ most: deviceFrameBytesMax }),
+  size: size({ max: deviceFrameBytesMax }),
   /** Ends each frame, and is not part of it. Frames to the device get it too. Empty frames are skipped. */
   delimiter,
   /** A field of each frame has its length. The frame has `at + bytes + length + adds` bytes. */
@@ -66,7 +66,7 @@ const framingFields = fields({
   /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
   start: delimiter,
   /** Maximum frame size. A larger frame closes the connection. @defaultValue `messageMax` of the listener */
-  max: size({ most: deviceFrameBytesMax, takesNull: true }),
+  max: size({ max: deviceFrameBytesMax, takesNull: true }),
 });
 
 /** How a stream of bytes is cut into frames. */

@@ -4,7 +4,7 @@ import { boolean, choice, count, either, fields, list, number, text } from '../.
 import { type ModbusArea, type Register, wordCounts } from './register-values.js';
 
 const countMax = 125;
-const registerAddress = count({ least: 0, most: 65_535 });
+const registerAddress = count({ min: 0, max: 65_535 });
 
 /** Where a property is in a Modbus device. It has one of the first four fields, with the address as it is sent: from 0. */
 export const registerFields = fields({
@@ -19,17 +19,17 @@ export const registerFields = fields({
   /** The data type of the value. @defaultValue 'uint16' */
   type: choice([...Object.keys(wordCounts), 'text'].filter(isType)),
   /** The number of registers in a string. Each holds two bytes. */
-  count: count({ most: 123 }),
+  count: count({ max: 123 }),
   /** The byte order, with A as the most significant byte. `CDAB` has the low word first. @defaultValue 'ABCD' */
   order: choice(['ABCD', 'CDAB', 'BADC', 'DCBA']),
   /** The value is `raw * scale + offset`. @defaultValue 1 */
-  scale: number({ least: -1e15, most: 1e15 }),
+  scale: number({ min: -1e15, max: 1e15 }),
   /** An offset that is added after scaling. @defaultValue 0 */
-  offset: number({ least: -1e15, most: 1e15 }),
+  offset: number({ min: -1e15, max: 1e15 }),
   /** Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a string. */
   notAvailable: list(either([number(), text()]), { single: true }),
   /** Selects a single bit of one register, as a boolean. */
-  bit: count({ least: 0, most: 15 }),
+  bit: count({ min: 0, max: 15 }),
   /** Allows the `write` command to change the value. @defaultValue false */
   write: boolean(),
   /** The function code for writes: 6 or 16 for a register, 5 or 15 for a coil. @defaultValue 5 or 6; 16 for several registers */
