@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { expectedOf } from '../src/config/faults.js';
 import { type Field, formOf, isData, type Shape, unitNameOf } from '../src/config/field.js';
-import { usualOf } from '../src/config/json-schema.js';
+import { defaultOf } from '../src/config/json-schema.js';
 import { durationToText, sizeToText } from '../src/config/units.js';
 import { headingToAnchor } from '../test/docs/links.js';
 import { loadDescribed } from './described-fields.js';
@@ -151,7 +151,7 @@ export function withDefault(description: string, fallback: string): string {
 /** What a table says of a field. `fallback` is its default. */
 export function describeField(field: Field): Readonly<Record<'takes' | 'fallback' | 'meaning', string>> {
   const [meaning = '', told] = (field.traits.doc ?? field.traits.about ?? '').split(/\s*@defaultValue\s+/);
-  const defaultValue = usualOf(field, true);
+  const defaultValue = defaultOf(field, true);
   const shown = typeof defaultValue === 'string' ? defaultValue : JSON.stringify(defaultValue);
   const declared = defaultValue === undefined || /^(?:\{\}|\[\])$/.test(shown) ? '' : toCode(shown);
   return { takes: takenBy(field), fallback: field.traits.required === true ? 'required' : (told ?? declared), meaning };

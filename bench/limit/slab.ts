@@ -5,7 +5,7 @@
  */
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
-import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-at-once.js';
 import type { Awake } from './awake.js';
 
 const slabBytes = 64 * 1024;
@@ -65,7 +65,7 @@ export class SlabWriter {
     };
     for (const socket of this.#sockets) {
       // A corked socket writes the slab and the payload beside it in one call.
-      const taken = bytes.length <= atOnceBytesMax && socket.writableCorked === 0 ? writeAtOnce(socket, bytes) : 0;
+      const taken = bytes.length <= atOnceBytesMax && socket.writableCorked === 0 ? writeDirectly(socket, bytes) : 0;
       if (taken === bytes.length) written();
       else socket.write(taken === 0 ? bytes : bytes.subarray(taken), written);
     }

@@ -5,7 +5,7 @@
  */
 import { toMonotonicMs } from '../../src/base/clock.js';
 import { drawUnit, type Random, SeededRandom } from '../../src/base/random.js';
-import { MemberCatalogue, type MemberLife } from '../../src/cluster/membership/machine/catalogue.js';
+import { MemberCatalogue, type MemberGeneration } from '../../src/cluster/membership/machine/catalogue.js';
 import type { SwimEffects, SwimPhase } from '../../src/cluster/membership/machine/swim-effects.js';
 import { MemberTable } from '../../src/cluster/membership/machine/member-table.js';
 import { resolveSwimOptions, type SwimOptions } from '../../src/cluster/membership/machine/swim-options.js';
@@ -440,7 +440,7 @@ function epochOf(life: number): number {
   return 1_767_225_600_000 * 1024 + life * 1_000_000_000;
 }
 
-function lifeOf(index: number): MemberLife {
+function lifeOf(index: number): MemberGeneration {
   return {
     name: nameOf(index),
     epoch: epochOf(1),

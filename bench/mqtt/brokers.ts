@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
-import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-at-once.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
 import { importPeer } from '../harness/load.js';
@@ -41,7 +41,7 @@ async function serve(port: number, accept: (socket: Socket) => void): Promise<Ac
 
 /** Writes directly to the descriptor, as the broker of scalebus does. */
 function pass(target: Socket, bytes: Buffer): void {
-  const taken = writeAtOnce(target, bytes);
+  const taken = writeDirectly(target, bytes);
   if (taken < bytes.length) target.write(bytes.subarray(taken));
 }
 

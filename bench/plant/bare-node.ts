@@ -7,7 +7,7 @@ import { existsSync, fdatasync, openSync, readFileSync, writeSync } from 'node:f
 import { rename, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-at-once.js';
 import { beatMs } from '../../src/state/sinks/beat.js';
 import { quietLimits } from '../../src/state/sinks/linger.js';
 import type { Actor, Roles } from '../harness/agent.js';
@@ -218,7 +218,7 @@ async function serve(port: number, accept: (socket: Socket) => (read: Buffer) =>
 
 /** Writes directly to the descriptor, as scalebus does. */
 function send(socket: Socket, bytes: Buffer): void {
-  const taken = writeAtOnce(socket, bytes);
+  const taken = writeDirectly(socket, bytes);
   if (taken < bytes.length) socket.write(bytes.subarray(taken));
 }
 

@@ -3,7 +3,7 @@ import { loadCommands } from '../../src/cli/add-commands.js';
 import { operations as ofConsole } from '../../src/console/operations.js';
 import { toRoutes } from '../../src/console/route.js';
 import { loadOperations } from '../../src/node/all-operations.js';
-import { describeRight } from '../../src/host/operations/operation.js';
+import { describePermissions } from '../../src/host/operations/operation.js';
 
 const heading = '## Endpoints\n';
 
@@ -25,7 +25,7 @@ export async function createHttpReference(page: string): Promise<string> {
       assert.ok(commands.has(name), `${http} names the command ${name}, which does not exist`);
       withAddress.add(name);
     }
-    const needs = describeRight(operation) ?? 'depends on the input';
+    const needs = describePermissions(operation) ?? 'depends on the input';
     return toRow(`\`${http}\``, summary, needs, names.map((name) => `\`${name}\``).join(', '), differs ?? '');
   });
   const others = [...commands]

@@ -11,9 +11,9 @@ import {
   type Shape,
   unitNameOf,
 } from '../../src/config/field.js';
-import { descriptionOf, usualOf } from '../../src/config/json-schema.js';
+import { descriptionOf, defaultOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
-import { tokenRights } from '../../src/node/logins/stored-token.js';
+import { tokenPermissions } from '../../src/node/logins/stored-token.js';
 import { bridgeEnds } from '../../src/features/bridges/bridge-ends.js';
 import { bridgeFieldsOf } from '../../src/features/bridges/options.js';
 import { tenantKinds } from '../../src/state/resources/tenant-documents.js';
@@ -73,7 +73,7 @@ class PartWriter {
     for (const [long, field] of Object.entries(shape).filter(([, one]) => isData(one))) {
       const name = unitNameOf(shape, long, field) ?? long;
       const aliases = [...(name === long ? [] : [long]), ...(field.traits.aliases ?? [])];
-      const [description, defaultValue] = [descriptionOf(field), usualOf(field, true)];
+      const [description, defaultValue] = [descriptionOf(field), defaultOf(field, true)];
       const schema = {
         ...this.write(field, `${place}.${name}`),
         ...(description !== '' && { description }),
@@ -163,7 +163,7 @@ export async function createFormSchemas(): Promise<DeclaredKinds> {
     return { type, schemes: [...schemes, ...tlsSchemes], schema };
   });
   writer.parts['bridge'] = { ...writer.parts['bridge'], variants };
-  writer.write(tokenRights, 'token-rights');
+  writer.write(tokenPermissions, 'token-rights');
   assert.deepEqual([...writer.unusedLooks], [], 'these looks name no field');
   return { kinds: [...kinds.keys()], tenantKinds: [...tenantKinds], parts: writer.parts };
 }

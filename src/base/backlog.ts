@@ -12,11 +12,11 @@ export class Backlog {
 
   /**
    * Counts work until the returned function is called, which must happen once. Throws `overloaded` if the owner's total
-   * would exceed `most`, unless it has no other work.
+   * would exceed `sizeMax`, unless it has no other work.
    */
-  add(owner: string, size: number, most: number): () => void {
+  add(owner: string, size: number, sizeMax: number): () => void {
     const before = this.#sizes.get(owner) ?? 0;
-    if (before > 0 && before + size > most) throw new ClusterError('overloaded', this.#refusal);
+    if (before > 0 && before + size > sizeMax) throw new ClusterError('overloaded', this.#refusal);
     this.#sizes.set(owner, before + size);
     return () => {
       const left = (this.#sizes.get(owner) ?? 0) - size;

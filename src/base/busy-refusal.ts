@@ -4,14 +4,14 @@
  */
 import { ClusterError } from './errors.js';
 
-const busyText = 'the rules of the tenant are busy';
+const busyMessage = 'the rules of the tenant are busy';
 
 /** Creates the `overloaded` error for a tenant whose rules are busy. */
 export function createBusyRefusal(): ClusterError {
-  return new ClusterError('overloaded', busyText);
+  return new ClusterError('overloaded', busyMessage);
 }
 
 /** Recognizes the error of `createBusyRefusal` by its code and message, which is all that arrives from another node. */
 export function isBusyRefusal({ code, message }: ClusterError): boolean {
-  return code === 'overloaded' && message.endsWith(busyText);
+  return code === 'overloaded' && message.endsWith(busyMessage);
 }

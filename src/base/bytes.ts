@@ -1,7 +1,7 @@
 import { sliceToText, textInto } from './text.js';
 
 /** Largest buffer that code may retain for reuse. A link can be idle for days after one large value. */
-export const keptBytesMax = 1_048_576;
+export const retainedBytesMax = 1_048_576;
 
 /**
  * A byte buffer that grows, with big-endian writers. `reset` empties it and keeps the memory. `take` returns a copy; `view` returns the

@@ -33,10 +33,10 @@ export interface Clock {
   /** @internal Like `afterTurn`, but `run` may come in a microtask if nothing else waits for the end of the turn by then. It keeps its place in the order. */
   afterTurnOrSooner?(run: () => void): void;
   /**
-   * @internal Notifies a simulation that work is due at `wallMs`, and that a timer polls for it every `lookMs`. The
+   * @internal Notifies a simulation that work is due at `wallMs`, and that a timer polls for it every `pollIntervalMs`. The
    * simulation does not skip that time.
    */
-  expect?(wallMs: number, lookMs: number): void;
+  expect?(wallMs: number, pollIntervalMs: number): void;
   /**
    * @internal In a simulation: the same clock for long timers that may ignore skipped time. Any other long timer
    * prevents skipping.

@@ -1,5 +1,5 @@
 import { CancelSource, type CancelToken } from './cancel.js';
-import { settle } from './release-source.js';
+import { ignoreRejection } from './release-source.js';
 
 interface Observer {
   next(item: unknown): void;
@@ -40,7 +40,7 @@ export function closableGenerator<Item, End>(
 /** Starts iterating over the source of a `closableGenerator`, and closes it when `closed` is cancelled. */
 export function readUntil<Item>(closed: CancelToken, source: AsyncIterable<Item>): AsyncIterable<Item> {
   const iterator = source[Symbol.asyncIterator]();
-  closed.listen(() => settle(iterator.return?.()));
+  closed.listen(() => ignoreRejection(iterator.return?.()));
   return { [Symbol.asyncIterator]: () => iterator };
 }
 

@@ -14,7 +14,7 @@ import { errorText } from './errors.js';
 export const dataDepthMax = 64;
 
 /** The part of a value that is not data, and why. */
-export interface DataFault {
+export interface DataError {
   /** A path such as `readings[3].unit`; empty for the value itself. */
   readonly path: string;
   readonly why: string;
@@ -27,9 +27,9 @@ export interface DataFault {
 export type Replacer = (value: object) => unknown;
 
 /** Returns the first part of a value that is not data, or `undefined` when all of it is. */
-export function findDataFault(value: unknown, replace?: Replacer): DataFault | undefined {
+export function findDataError(value: unknown, replace?: Replacer): DataError | undefined {
   try {
-    return isData(value, 0) ? undefined : toFault(locate(value, [], replace));
+    return isData(value, 0) ? undefined : toDataError(locate(value, [], replace));
   } catch (error) {
     return { path: '', why: `reading it fails: ${errorText(error)}` };
   }
@@ -37,7 +37,7 @@ export function findDataFault(value: unknown, replace?: Replacer): DataFault | u
 
 /**
  * Returns a value that codecs can carry: the value itself, or a copy in this realm when a part of it comes from another one.
- * Returns `notData` when a part of it is not data; `findDataFault` says which.
+ * Returns `notData` when a part of it is not data; `findDataError` says which.
  */
 export function toOwnData(value: unknown, replace?: Replacer): unknown {
   return isData(value, 0) ? value : copyData(value, 0, replace);
@@ -224,69 +224,70 @@ const DateType = Date;
 const TypedArray = Object.getPrototypeOf(Uint8Array) as abstract new () => ArrayBufferView;
 
 /**
- * A `DataFault` under construction. The steps of its path are added as the recursion unwinds, so that valid parts build
+ * A `DataError` under construction. The steps of its path are added as the recursion unwinds, so that valid parts build
  * no strings.
  */
-interface FoundFault {
+interface FoundError {
   readonly steps: string[];
   /** For a cycle, the number of steps up to the place where it closes. */
   readonly stepsMax?: number;
   readonly why: string;
 }
 
-/** Finds the first part that is not data, in one pass. `around` is the stack of objects that contain the value. */
-function locate(value: unknown, around: object[], replace?: Replacer): FoundFault | undefined {
+/** Finds the first part that is not data, in one pass. `ancestors` is the stack of objects that contain the value. */
+function locate(value: unknown, ancestors: object[], replace?: Replacer): FoundError | undefined {
   if (typeof value !== 'object' || value === null) {
     return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
   }
-  if (around.length >= dataDepthMax) return explainDepth([...around, value]);
-  around.push(value);
+  if (ancestors.length >= dataDepthMax) return explainDepth([...ancestors, value]);
+  ancestors.push(value);
   const replaced = replace === undefined || Array.isArray(value) ? value : replace(value);
-  let fault: FoundFault | undefined;
-  if (replaced === value || replaced === notData) fault = locateInside(value, around, replace);
-  else fault = hasOnlyFields(replaced) ? locateInside(replaced, around, replace) : locate(replaced, around, replace);
-  around.pop();
-  return fault;
+  let error: FoundError | undefined;
+  if (replaced === value || replaced === notData) error = locateInside(value, ancestors, replace);
+  else
+    error = hasOnlyFields(replaced) ? locateInside(replaced, ancestors, replace) : locate(replaced, ancestors, replace);
+  ancestors.pop();
+  return error;
 }
 
 /**
  * Explains why a value is too deep. A cyclic value is also too deep, so cycles are detected only here, and not at each
  * object.
  */
-function explainDepth(chain: readonly object[]): FoundFault {
+function explainDepth(chain: readonly object[]): FoundError {
   const again = chain.findIndex((one, index) => chain.indexOf(one) < index);
   return again < 0
     ? { steps: [], why: `it is nested deeper than ${dataDepthMax}` }
     : { steps: [], stepsMax: again, why: 'it contains itself' };
 }
 
-function locateInside(value: object, around: object[], replace?: Replacer): FoundFault | undefined {
-  if (Array.isArray(value)) return locateInItems(value, around, replace);
+function locateInside(value: object, ancestors: object[], replace?: Replacer): FoundError | undefined {
+  if (Array.isArray(value)) return locateInItems(value, ancestors, replace);
   if (isPlainObject(value)) {
     for (const key in value) {
-      const fault =
+      const error =
         key === '__proto__'
           ? { steps: [], why: 'this key is refused' }
-          : locate(Reflect.get(value, key), around, replace);
-      if (fault !== undefined) return withStep(fault, `.${key}`);
+          : locate(Reflect.get(value, key), ancestors, replace);
+      if (error !== undefined) return withStep(error, `.${key}`);
     }
     return undefined;
   }
   if (ArrayBuffer.isView(value) ? toOwnView(value) !== notData : value instanceof DateType) return undefined;
   // Try `instanceof` first. The checks for other realms throw internally, which is slow.
   if (value instanceof ArrayBuffer) return undefined;
-  if (value instanceof Set) return locateInItems(value, around, replace);
-  if (isMap(value)) return locateInEntries(value, around, replace);
-  if (isSet(value)) return locateInItems(value, around, replace);
+  if (value instanceof Set) return locateInItems(value, ancestors, replace);
+  if (isMap(value)) return locateInEntries(value, ancestors, replace);
+  if (isSet(value)) return locateInItems(value, ancestors, replace);
   if (isDate(value) || isArrayBuffer(value)) return undefined;
   return { steps: [], why: `an instance of ${classNameOf(value)} is not data; send a plain object` };
 }
 
-function locateInItems(items: Iterable<unknown>, around: object[], replace?: Replacer): FoundFault | undefined {
+function locateInItems(items: Iterable<unknown>, ancestors: object[], replace?: Replacer): FoundError | undefined {
   let index = 0;
   for (const item of items) {
-    const fault = locate(item, around, replace);
-    if (fault !== undefined) return withStep(fault, `[${index}]`);
+    const error = locate(item, ancestors, replace);
+    if (error !== undefined) return withStep(error, `[${index}]`);
     index += 1;
   }
   return undefined;
@@ -294,24 +295,24 @@ function locateInItems(items: Iterable<unknown>, around: object[], replace?: Rep
 
 function locateInEntries(
   map: ReadonlyMap<unknown, unknown>,
-  around: object[],
+  ancestors: object[],
   replace?: Replacer,
-): FoundFault | undefined {
+): FoundError | undefined {
   for (const [key, item] of map) {
-    const inKey = locate(key, around, replace);
+    const inKey = locate(key, ancestors, replace);
     if (inKey !== undefined) return withStep(inKey, `<key ${nameOf(key)}>`);
-    const inItem = locate(item, around, replace);
+    const inItem = locate(item, ancestors, replace);
     if (inItem !== undefined) return withStep(inItem, `<${nameOf(key)}>`);
   }
   return undefined;
 }
 
-function withStep(fault: FoundFault, step: string): FoundFault {
-  fault.steps.unshift(step);
-  return fault;
+function withStep(error: FoundError, step: string): FoundError {
+  error.steps.unshift(step);
+  return error;
 }
 
-function toFault(found: FoundFault | undefined): DataFault | undefined {
+function toDataError(found: FoundError | undefined): DataError | undefined {
   return found && { path: found.steps.slice(0, found.stepsMax).join('').replace(/^\./, ''), why: found.why };
 }
 

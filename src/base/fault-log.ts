@@ -6,7 +6,7 @@ import type { LogFields, Logger } from './logger.js';
  * Logs problems that a person must fix, at the level `warn`. Many repeat with each attempt, so each message is logged
  * at most once a minute per subject, such as a node or an address.
  */
-export class FaultLog {
+export class WarningLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
   readonly #limit = new KeyLimit(60_000, 1024);
@@ -16,8 +16,8 @@ export class FaultLog {
     this.#logger = logger;
   }
 
-  /** `text` MUST name the cause and the remedy. */
-  warn(text: string, subject: string, fields: LogFields): void {
-    if (this.#limit.take(`${subject} ${text}`, this.#clock.now())) this.#logger.warn(text, fields);
+  /** `message` MUST name the cause and the remedy. */
+  warn(message: string, subject: string, fields: LogFields): void {
+    if (this.#limit.take(`${subject} ${message}`, this.#clock.now())) this.#logger.warn(message, fields);
   }
 }

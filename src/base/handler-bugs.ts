@@ -4,7 +4,7 @@ import { escapeControls } from './log-text.js';
 import { createLogger, type LogFields, type Logger } from './logger.js';
 import { KeyLimit, WindowLimit } from './time/rate-limit.js';
 
-const bugText = 'a handler threw: correct it, or throw a ClusterError if the error is its answer';
+const bugMessage = 'a handler threw: correct it, or throw a ClusterError if the error is its answer';
 const periodMs = 60_000;
 /**
  * Maximum number of distinct stacks that are logged per period. It bounds the log of a program whose stacks never
@@ -33,10 +33,10 @@ export function thrownToFields(error: unknown): LogFields {
 
 /** Logs a bug whose failure is reported elsewhere, mostly to a caller. `StackLimit` drops the whole line when it repeats. */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
-  if (isAnswer(unwrap(error))) return;
+  if (isDeliberate(unwrap(error))) return;
   // Log only the message of a thrown object that is no error. An HTTP response, for example, may contain secrets, and
   // subscribers of the log get all fields.
-  logger.error(bugText, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
+  logger.error(bugMessage, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
 }
 
 /**
@@ -58,19 +58,19 @@ export class StackLimit {
    */
   take(text: string, fields: LogFields): LogFields | undefined {
     const stack = fields['handlerStack'];
-    if (typeof stack !== 'string' && text !== bugText) return fields;
+    if (typeof stack !== 'string' && text !== bugMessage) return fields;
     // Ignore the frames of Node.js, which depend on the phase of the event loop in which the handler resumed.
     const frames = typeof stack === 'string' ? toFrames(stack).filter((frame) => !/[ (]node:/.test(frame)) : [];
     const nowMs = this.#clock.now();
     // Include the handler's names, because the error of a library often has no frame of the calling handler.
     const names = handlerFields.map((name) => fields[name]).filter((name) => typeof name === 'string');
     if (this.#each.take([text, ...names, ...frames].join('\n'), nowMs) && this.#all.take(nowMs)) return fields;
-    return text === bugText ? undefined : { ...fields, handlerStack: undefined };
+    return text === bugMessage ? undefined : { ...fields, handlerStack: undefined };
   }
 }
 
 /** True if a `StackLimit` has suppressed the stack of this line. A logger then omits the stacks of its errors too. */
-export function isStackLeftOut(fields: LogFields): boolean {
+export function isStackSuppressed(fields: LogFields): boolean {
   return 'handlerStack' in fields && fields['handlerStack'] === undefined;
 }
 
@@ -107,7 +107,7 @@ function unwrap(error: unknown): unknown {
  * True for an error that is a deliberate result and no bug: a `ClusterError`, a cancellation, or a validation error of
  * a schema library such as Zod or Valibot.
  */
-function isAnswer(error: unknown): boolean {
+function isDeliberate(error: unknown): boolean {
   const name = readField(error, 'name');
   return name === 'ClusterError' || name === 'AbortError' || Array.isArray(readField(error, 'issues'));
 }

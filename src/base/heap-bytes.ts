@@ -2,7 +2,7 @@ import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
 
 /** Cache of the sizes of large values. All rules of a tenant get the same value, and must not each traverse it. */
-const weighed = new WeakMap<object, number>();
+const sizeCache = new WeakMap<object, number>();
 
 /** Depth at which the traversal stops. This ends a cycle, which only a program in this process can publish. */
 const depthMax = 64;
@@ -22,10 +22,10 @@ const entryBytes = 72;
  */
 export function toHeapBytes(value: unknown): number {
   if (typeof value !== 'object' || value === null) return walk(value, 0, true);
-  const known = weighed.get(value);
+  const known = sizeCache.get(value);
   if (known !== undefined) return known;
   const bytes = walk(value, 0, true);
-  if (bytes > 4096) weighed.set(value, bytes);
+  if (bytes > 4096) sizeCache.set(value, bytes);
   return bytes;
 }
 
@@ -35,12 +35,12 @@ export function toObjectBytes(value: unknown): number {
 }
 
 /**
- * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `most` bytes, and
+ * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `bytesMax` bytes, and
  * follows neither cycles nor class instances.
  */
-export function toLiveBytes(value: unknown, most: number, countsBytes: boolean): number {
+export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boolean): number {
   if (typeof value !== 'object' || value === null) return walk(value, 0, countsBytes);
-  const sum: LiveSum = { bytes: 0, most, countsBytes, path: [] };
+  const sum: LiveSum = { bytes: 0, most: bytesMax, countsBytes, path: [] };
   try {
     addLive(value, 0, sum);
   } catch {

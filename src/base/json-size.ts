@@ -7,11 +7,11 @@ import { finishNow, type Sliced } from './time/slices.js';
 export function isJsonTooDense(text: string): boolean {
   let left = 65_536 + text.length / 8;
   if (text.length <= left) return false;
-  let isInText = false;
+  let isInString = false;
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
-    if (code === quote) isInText = !isInText;
-    else if (isInText) at += code === backslash ? 1 : 0;
+    if (code === quote) isInString = !isInString;
+    else if (isInString) at += code === backslash ? 1 : 0;
     else if ((code === openList || code === openObject) && (left -= 1) < 0) return true;
   }
   return false;
@@ -43,15 +43,15 @@ export function hasHeavierParts(text: string, bytesMax: number): boolean {
 export function* weighInSlices(text: string, bytesMax: number): Sliced<boolean> {
   const scan = { at: 0, isInText: false, left: bytesMax };
   while (scan.at < text.length && scan.left >= 0) {
-    weighPiece(text, scan, Math.min(text.length, scan.at + pieceLength));
+    weighChunk(text, scan, Math.min(text.length, scan.at + chunkLength));
     yield;
   }
   return scan.left < 0;
 }
 
-const pieceLength = 262_144;
+const chunkLength = 262_144;
 
-function weighPiece(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
+function weighChunk(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
   let { at, isInText, left } = scan;
   for (; at < end; at += 1) {
     const code = text.charCodeAt(at);

@@ -10,7 +10,7 @@ export class LimitedLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #limit: WindowLimit;
-  #leftOut = 0;
+  #droppedCount = 0;
 
   constructor(logger: Logger, clock: Pick<Clock, 'now'>, linesMax = 20) {
     this.#logger = logger;
@@ -28,13 +28,13 @@ export class LimitedLog {
 
   #take(): boolean {
     if (this.#limit.take(this.#clock.now())) return true;
-    this.#leftOut += 1;
+    this.#droppedCount += 1;
     return false;
   }
 
   #complete(fields: LogFields): LogFields {
-    const leftOut = this.#leftOut;
-    this.#leftOut = 0;
+    const leftOut = this.#droppedCount;
+    this.#droppedCount = 0;
     return leftOut === 0 ? fields : { ...fields, leftOut };
   }
 }

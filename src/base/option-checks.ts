@@ -11,12 +11,16 @@ import { ClusterError } from './errors.js';
  * message. The check does not allocate, so it is cheap enough to run on every call.
  */
 export function checkOptionNames(options: unknown, names: ReadonlySet<string>, of: string): void {
-  const wrong = findNameFault(options, names, of);
-  if (wrong !== undefined) throw wrong;
+  const error = findOptionNameError(options, names, of);
+  if (error !== undefined) throw error;
 }
 
 /** Like `checkOptionNames`, but returns the error instead of throwing it. */
-export function findNameFault(options: unknown, names: ReadonlySet<string>, of: string): ClusterError | undefined {
+export function findOptionNameError(
+  options: unknown,
+  names: ReadonlySet<string>,
+  of: string,
+): ClusterError | undefined {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     return optionError(`the options of ${of}`, `give an object of ${listOf(names)}`, options);
   }
@@ -49,15 +53,15 @@ export function checkFunction(option: string, value: unknown): void {
 }
 
 /** Throws unless a value is a finite number in a range. */
-export function checkNumber(option: string, value: unknown, least: number, most: number): void {
-  if (typeof value === 'number' && value >= least && value <= most) return;
-  throw optionError(option, `give a number ${rangeOf(least, most)}`, value);
+export function checkNumber(option: string, value: unknown, min: number, max: number): void {
+  if (typeof value === 'number' && value >= min && value <= max) return;
+  throw optionError(option, `give a number ${rangeOf(min, max)}`, value);
 }
 
 /** Throws unless a value is an integer in a range. */
-export function checkInteger(option: string, value: unknown, least: number, most: number): void {
-  if (Number.isInteger(value) && Number(value) >= least && Number(value) <= most) return;
-  throw optionError(option, `give an integer ${rangeOf(least, most)}`, value);
+export function checkInteger(option: string, value: unknown, min: number, max: number): void {
+  if (Number.isInteger(value) && Number(value) >= min && Number(value) <= max) return;
+  throw optionError(option, `give an integer ${rangeOf(min, max)}`, value);
 }
 
 /** Throws unless a value is one of the given strings. */
@@ -71,18 +75,18 @@ export function checkFlag(option: string, value: unknown): void {
   if (typeof value !== 'boolean') throw optionError(option, 'give true or false', value);
 }
 
-/** Throws unless a value is an object. `todo` is the advice in the error message, such as "give an object". */
-export function checkObject(option: string, todo: string, value: unknown): void {
-  if (typeof value !== 'object' || value === null) throw optionError(option, todo, value);
+/** Throws unless a value is an object. `advice` is the advice in the error message, such as "give an object". */
+export function checkObject(option: string, advice: string, value: unknown): void {
+  if (typeof value !== 'object' || value === null) throw optionError(option, advice, value);
 }
 
 /** Returns an error unless the value is an object whose values are all strings. */
-export function findTextsFault(option: string, texts: unknown): ClusterError | undefined {
-  if (typeof texts !== 'object' || texts === null || Array.isArray(texts)) {
-    return optionError(option, 'give an object of strings', texts);
+export function findStringMapError(option: string, strings: unknown): ClusterError | undefined {
+  if (typeof strings !== 'object' || strings === null || Array.isArray(strings)) {
+    return optionError(option, 'give an object of strings', strings);
   }
-  for (const name in texts) {
-    const value: unknown = Reflect.get(texts, name);
+  for (const name in strings) {
+    const value: unknown = Reflect.get(strings, name);
     if (typeof value === 'string') continue;
     return optionError(`${option}.${name}`, 'give a string', value);
   }
@@ -90,17 +94,17 @@ export function findTextsFault(option: string, texts: unknown): ClusterError | u
 }
 
 /**
- * Creates the error for an invalid option. The message has the advice `todo`, such as "give a function", and the given
+ * Creates the error for an invalid option. The message has the advice `advice`, such as "give a function", and the given
  * value.
  */
-export function optionError(option: string, todo: string, value: unknown): ClusterError {
-  return new ClusterError('invalid-options', `${option}: ${todo}, not ${describeGiven(value)}`);
+export function optionError(option: string, advice: string, value: unknown): ClusterError {
+  return new ClusterError('invalid-options', `${option}: ${advice}, not ${describeGiven(value)}`);
 }
 
 /** Like `optionError`, for an option that holds a secret. The message shows only the type of the given value. */
-export function secretOptionError(option: string, todo: string, value: unknown): ClusterError {
+export function secretOptionError(option: string, advice: string, value: unknown): ClusterError {
   const given = typeof value === 'object' ? describeGiven(value) : `a value of type ${typeof value}`;
-  return new ClusterError('invalid-options', `${option}: ${todo}, not ${given}`);
+  return new ClusterError('invalid-options', `${option}: ${advice}, not ${given}`);
 }
 
 /**
@@ -114,8 +118,8 @@ export function describeGiven(value: unknown): string {
   return String(value);
 }
 
-function rangeOf(least: number, most: number): string {
-  return most >= Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `from ${least} to ${most}`;
+function rangeOf(min: number, max: number): string {
+  return max >= Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
 }
 
 function listOf(words: ReadonlySet<string>): string {

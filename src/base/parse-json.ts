@@ -13,8 +13,8 @@ export function parseJson(given: string, depthMax = 1000): unknown {
   } catch (error) {
     // Repair only objects and arrays. A bare `nan` is ordinary text, and stays an error.
     if (error instanceof RangeError || !/^\s*[[{]/.test(text) || !/nan|inf/i.test(text)) throw error;
-    const mended = replaceWords(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
-    return parseExactJson(mended, depthMax);
+    const repaired = replaceBareTokens(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
+    return parseExactJson(repaired, depthMax);
   }
 }
 
@@ -30,7 +30,7 @@ export function parseExactJson(
   const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
-  return JSON.parse(replaceWords(text, (word) => (isQuoted(word) ? `"${word}"` : word)));
+  return JSON.parse(replaceBareTokens(text, (word) => (isQuoted(word) ? `"${word}"` : word)));
 }
 
 /**
@@ -66,10 +66,10 @@ function isContainer(value: unknown): value is Readonly<Record<string, unknown>>
 }
 
 /** Applies `replace` to each bare token (a number or keyword) outside of string literals. */
-function replaceWords(json: string, replace: (word: string) => string): string {
-  let isInText = false;
+function replaceBareTokens(json: string, replace: (word: string) => string): string {
+  let isInString = false;
   return json.replaceAll(/\\[^]|"|[\w.+-]+/g, (token) => {
-    if (token === '"') isInText = !isInText;
-    return isInText || token === '"' ? token : replace(token);
+    if (token === '"') isInString = !isInString;
+    return isInString || token === '"' ? token : replace(token);
   });
 }

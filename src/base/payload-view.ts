@@ -1,4 +1,4 @@
-import { emptyBytes, keptBytesMax } from './bytes.js';
+import { emptyBytes, retainedBytesMax } from './bytes.js';
 
 /**
  * A zero-copy view of a received payload, as offsets into the received bytes. A link reuses one view for all frames, so
@@ -37,7 +37,7 @@ export class PayloadView {
    * calls this method, so it is optional for the views of user-defined links.
    */
   release?(): void {
-    if (this.bytes.length > keptBytesMax) this.set(emptyBytes, 0, 0, 0);
+    if (this.bytes.length > retainedBytesMax) this.set(emptyBytes, 0, 0, 0);
   }
 
   /** Creates a view by copying metadata and data into one new buffer. For tests and rare cases. */

@@ -14,7 +14,7 @@ interface NodeStream {
  * Listens for the errors of a Node stream. Without a listener, an error before the first read, such as a missing file,
  * would crash the process. Does nothing for other sources, which report errors to their reader.
  */
-export function hearErrors(source: unknown, listener: (error: unknown) => void): void {
+export function listenForErrors(source: unknown, listener: (error: unknown) => void): void {
   if (!isNodeStream(source)) return;
   source.on('error', listener);
   // `error` is emitted only once, and that may already have happened.
@@ -29,9 +29,9 @@ export function releaseSource(source: unknown): void {
       source.destroy();
     } else if (has(source, 'getReader') && has(source, 'cancel')) {
       // A web stream. `cancel` rejects if a reader has locked the stream, but then that reader has closed it.
-      settle(source.cancel());
+      ignoreRejection(source.cancel());
     } else if (has(source, 'next') && has(source, 'return')) {
-      settle(source.return());
+      ignoreRejection(source.return());
     }
   } catch {
     // The source failed to close. Its reader is gone, so nobody can use the error.
@@ -39,7 +39,7 @@ export function releaseSource(source: unknown): void {
 }
 
 /** Ignores the outcome of user code that closes something, so that a failure does not become an unhandled rejection. */
-export function settle(closing: unknown): void {
+export function ignoreRejection(closing: unknown): void {
   Promise.resolve(closing).catch(ignore);
 }
 

@@ -4,7 +4,7 @@ import type { ByteReader } from './bytes.js';
  * Reads a string that is usually the same as the previous one, such as a method name. A repeated short ASCII string is
  * returned without allocating.
  */
-export class RepeatedText {
+export class RepeatedStringReader {
   #last = '';
 
   /** Like `reader.text`. `bytes` must be the buffer that `reader` reads. */

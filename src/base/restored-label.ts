@@ -1,5 +1,5 @@
 /** Prefix of the label that `scalebus restore` gives to a restored cluster. */
-export const restoredLabelStart = 'restored-';
+export const restoredLabelPrefix = 'restored-';
 
 /**
  * Whether `scalebus restore` generated this label. The prefix alone is no proof, because a user's label may have it

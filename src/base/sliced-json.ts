@@ -1,14 +1,14 @@
-import { dataDepthMax, type DataFault } from './data.js';
+import { dataDepthMax, type DataError } from './data.js';
 import { hasLargeNumber, isLongInteger } from './parse-json.js';
 import { countSteps, type IsFull, type Sliced } from './time/slices.js';
 
 /** An array or object whose closing bracket has not been reached yet. */
-interface Open {
+interface OpenContainer {
   readonly start: number;
   readonly isList: boolean;
   /** Number of enclosing arrays and objects. */
   readonly depth: number;
-  readonly see: SeePiece | undefined;
+  readonly see: ChunkVisitor | undefined;
   /** Offset of the first member that is not in `value` yet. */
   from: number;
   /** Offset of the most recent member. */
@@ -21,7 +21,7 @@ interface Open {
  * Receives each parsed chunk of a value, with its nesting depth. This lets the caller inspect the value without one
  * long walk over all of it.
  */
-export type SeePiece = (piece: unknown, depth: number) => void;
+export type ChunkVisitor = (chunk: unknown, depth: number) => void;
 
 /** Nesting limit. It is far above the depth of any value that can be sent. */
 const depthMax = 1000;
@@ -31,29 +31,29 @@ const [quote, backslash, comma, openList, closeList, openObject, closeObject] = 
  * `JSON.parse` that yields regularly, so that a long text does not block the event loop.
  *
  * It scans for brackets and commas, and passes the members of long arrays and objects to `JSON.parse` in chunks of
- * about `pieceLength` characters. `JSON.parse` thus validates everything except the punctuation between the chunks.
+ * about `chunkLength` characters. `JSON.parse` thus validates everything except the punctuation between the chunks.
  * Throws a `SyntaxError`, or a `RangeError` for a long text with more than 1,000 levels.
  */
-export function* parseJsonInSlices(text: string, pieceLength = 65_536, see?: SeePiece): Sliced<unknown> {
+export function* parseJsonInSlices(text: string, chunkLength = 65_536, see?: ChunkVisitor): Sliced<unknown> {
   const start = text.search(/[^ \t\n\r]/);
-  if (text.length <= pieceLength || !isOpening(text.charCodeAt(start))) return parsePiece(text, { depth: 0, see });
-  const around: Open[] = [];
-  let open = begin(text, start, 0, see);
-  for (let at = findSign(text, start + 1); at < text.length; at = findSign(text, at + 1)) {
+  if (text.length <= chunkLength || !isOpening(text.charCodeAt(start))) return parseChunk(text, { depth: 0, see });
+  const ancestors: OpenContainer[] = [];
+  let open = openContainer(text, start, 0, see);
+  for (let at = findDelimiter(text, start + 1); at < text.length; at = findDelimiter(text, at + 1)) {
     const code = text.charCodeAt(at);
     if (isOpening(code)) {
-      if (around.push(open) >= depthMax) throw new RangeError(`JSON is nested deeper than ${depthMax}`);
-      open = begin(text, at, around.length, see);
+      if (ancestors.push(open) >= depthMax) throw new RangeError(`JSON is nested deeper than ${depthMax}`);
+      open = openContainer(text, at, ancestors.length, see);
     } else if (code === comma) {
       open.memberAt = at + 1;
-      if (at - open.from <= pieceLength) continue;
+      if (at - open.from <= chunkLength) continue;
       addRest(open, text.slice(open.from, at));
       open.from = at;
       yield;
     } else {
-      const outer = around.pop();
-      const value = end(text, open, at, outer === undefined ? -1 : pieceLength);
-      if (outer === undefined) return /[^ \t\n\r]/.test(text.slice(at + 1)) ? refuse() : value;
+      const outer = ancestors.pop();
+      const value = closeContainer(text, open, at, outer === undefined ? -1 : chunkLength);
+      if (outer === undefined) return /[^ \t\n\r]/.test(text.slice(at + 1)) ? throwSyntaxError() : value;
       if (value !== undefined) {
         addLongMember(text, outer, open.start, value);
         outer.from = at + 1;
@@ -62,52 +62,53 @@ export function* parseJsonInSlices(text: string, pieceLength = 65_536, see?: See
       open = outer;
     }
   }
-  return refuse();
+  return throwSyntaxError();
 }
 
 /** `parseExactJson` that yields regularly. */
 export function* parseExactJsonInSlices(
   text: string,
-  pieceLength = 65_536,
-  see?: SeePiece,
+  chunkLength = 65_536,
+  see?: ChunkVisitor,
   isQuoted: (word: string) => boolean = isLongInteger,
 ): Sliced<unknown> {
   const found = { hasLargeNumber: false };
-  const value = yield* parseJsonInSlices(text, pieceLength, (piece, depth) => {
-    if (hasLargeNumber(piece, depthMax - depth)) found.hasLargeNumber = true;
-    see?.(piece, depth);
+  const value = yield* parseJsonInSlices(text, chunkLength, (chunk, depth) => {
+    if (hasLargeNumber(chunk, depthMax - depth)) found.hasLargeNumber = true;
+    see?.(chunk, depth);
   });
   if (!found.hasLargeNumber) return value;
   yield;
   // The first parse proved that the text is valid JSON, so every token outside a string is a value and can be quoted.
-  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength, isQuoted), pieceLength);
+  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, chunkLength, isQuoted), chunkLength);
 }
 
-/** `findDataFault` for parsed JSON, which yields regularly. */
-export function* findFaultInSlices(value: unknown): Sliced<DataFault | undefined> {
+/** `findDataError` for parsed JSON, which yields regularly. */
+export function* findDataErrorInSlices(value: unknown): Sliced<DataError | undefined> {
   if (typeof value !== 'object' || value === null) return undefined;
-  const fault = yield* locate(value, 0, countSteps(16_384));
-  return fault && { path: fault.path.replace(/^\./, ''), why: fault.why };
+  const error = yield* findNestedError(value, 0, countSteps(16_384));
+  return error && { path: error.path.replace(/^\./, ''), why: error.why };
 }
 
-function* locate(value: object, depth: number, isFull: IsFull): Sliced<DataFault | undefined> {
+function* findNestedError(value: object, depth: number, isFull: IsFull): Sliced<DataError | undefined> {
   if (depth >= dataDepthMax) return { path: '', why: `it is nested deeper than ${dataDepthMax}` };
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     if (isFull()) yield;
     if (key === '__proto__') return { path: `.${key}`, why: 'this key is refused' };
     const part: unknown = Reflect.get(value, key);
-    const fault = typeof part === 'object' && part !== null ? yield* locate(part, depth + 1, isFull) : undefined;
-    if (fault !== undefined) return { ...fault, path: (typeof key === 'number' ? `[${key}]` : `.${key}`) + fault.path };
+    const error =
+      typeof part === 'object' && part !== null ? yield* findNestedError(part, depth + 1, isFull) : undefined;
+    if (error !== undefined) return { ...error, path: (typeof key === 'number' ? `[${key}]` : `.${key}`) + error.path };
   }
   return undefined;
 }
 
-function* quoteLongIntegers(json: string, pieceLength: number, isQuoted: (word: string) => boolean): Sliced<string> {
-  const isFull = countSteps(pieceLength / 4);
-  let [quoted, from, isInText] = ['', 0, false];
+function* quoteLongIntegers(json: string, chunkLength: number, isQuoted: (word: string) => boolean): Sliced<string> {
+  const isFull = countSteps(chunkLength / 4);
+  let [quoted, from, isInString] = ['', 0, false];
   for (const { 0: token, index } of json.matchAll(/\\[^]|"|[\w.+-]{16,}/g)) {
-    if (token === '"') isInText = !isInText;
-    else if (!isInText && isQuoted(token)) {
+    if (token === '"') isInString = !isInString;
+    else if (!isInString && isQuoted(token)) {
       quoted += `${json.slice(from, index)}"${token}"`;
       from = index + token.length;
     }
@@ -121,12 +122,12 @@ function isOpening(code: number): boolean {
 }
 
 /** Returns the offset of the next bracket or comma outside a string literal, or the length of the text. */
-function findSign(text: string, from: number): number {
-  let isInText = false;
+function findDelimiter(text: string, from: number): number {
+  let isInString = false;
   for (let at = from; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
-    if (code === quote) isInText = !isInText;
-    else if (isInText) at += code === backslash ? 1 : 0;
+    if (code === quote) isInString = !isInString;
+    else if (isInString) at += code === backslash ? 1 : 0;
     else if (code === comma || code === closeList || code === closeObject || isOpening(code)) return at;
   }
   return text.length;
@@ -136,13 +137,16 @@ function findSign(text: string, from: number): number {
  * Parses one chunk and passes it to the visitor. Despite the return type, an input that was not split can also be a
  * primitive.
  */
-function parsePiece(text: string, { depth, see }: Pick<Open, 'depth' | 'see'>): Record<string, unknown> | unknown[] {
-  const piece: Record<string, unknown> | unknown[] = JSON.parse(text);
-  see?.(piece, depth);
-  return piece;
+function parseChunk(
+  text: string,
+  { depth, see }: Pick<OpenContainer, 'depth' | 'see'>,
+): Record<string, unknown> | unknown[] {
+  const chunk: Record<string, unknown> | unknown[] = JSON.parse(text);
+  see?.(chunk, depth);
+  return chunk;
 }
 
-function begin(text: string, start: number, depth: number, see: SeePiece | undefined): Open {
+function openContainer(text: string, start: number, depth: number, see: ChunkVisitor | undefined): OpenContainer {
   const isList = text.charCodeAt(start) === openList;
   return { start, isList, depth, see, from: start + 1, memberAt: start + 1, value: undefined };
 }
@@ -151,26 +155,26 @@ function begin(text: string, start: number, depth: number, see: SeePiece | undef
  * Finishes the container that closes at `at`, and returns its value. Returns `undefined` for a short container, which
  * is parsed with its parent.
  */
-function end(text: string, open: Open, at: number, shortLengthMax: number): unknown {
-  if (text.charCodeAt(at) !== (open.isList ? closeList : closeObject)) refuse();
+function closeContainer(text: string, open: OpenContainer, at: number, shortLengthMax: number): unknown {
+  if (text.charCodeAt(at) !== (open.isList ? closeList : closeObject)) throwSyntaxError();
   if (open.value === undefined) {
-    return at - open.start > shortLengthMax ? parsePiece(text.slice(open.start, at + 1), open) : undefined;
+    return at - open.start > shortLengthMax ? parseChunk(text.slice(open.start, at + 1), open) : undefined;
   }
   addRest(open, text.slice(open.from, at));
   return open.value;
 }
 
 /** Adds the remaining members, if there are any. After a long member, the rest may be only whitespace. */
-function addRest(open: Open, piece: string): void {
-  if (open.value === undefined || /[^ \t\n\r]/.test(piece)) addMembers(open, piece);
+function addRest(open: OpenContainer, chunk: string): void {
+  if (open.value === undefined || /[^ \t\n\r]/.test(chunk)) addMembers(open, chunk);
 }
 
 /** Parses and adds at least one member. Every chunk except the first of a container begins with a comma. */
-function addMembers(open: Open, piece: string): void {
-  const skipped = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(piece) ?? refuse())[0].length;
-  const members = piece.slice(skipped);
-  if (members.trim() === '') refuse();
-  const parsed = parsePiece(open.isList ? `[${members}]` : `{${members}}`, open);
+function addMembers(open: OpenContainer, chunk: string): void {
+  const skipped = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(chunk) ?? throwSyntaxError())[0].length;
+  const members = chunk.slice(skipped);
+  if (members.trim() === '') throwSyntaxError();
+  const parsed = parseChunk(open.isList ? `[${members}]` : `{${members}}`, open);
   const { value } = open;
   if (value === undefined) open.value = parsed;
   else if (Array.isArray(value)) for (const item of Object.values(parsed)) value.push(item);
@@ -178,7 +182,7 @@ function addMembers(open: Open, piece: string): void {
 }
 
 /** Adds a member that is already parsed. `null` stands in for it, so that `JSON.parse` validates the text before it. */
-function addLongMember(text: string, open: Open, start: number, member: unknown): void {
+function addLongMember(text: string, open: OpenContainer, start: number, member: unknown): void {
   addMembers(open, `${text.slice(open.from, start)}null`);
   const { value = [] } = open;
   if (Array.isArray(value)) value[value.length - 1] = member;
@@ -190,6 +194,6 @@ function setField(object: Record<string, unknown>, name: string, value: unknown)
   else Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
 }
 
-function refuse(): never {
+function throwSyntaxError(): never {
   throw new SyntaxError('a bracket or a comma of this JSON is missing or in a wrong place');
 }

@@ -1,5 +1,5 @@
 import { ClusterError } from './errors.js';
-import { findJsonFault } from './json-data.js';
+import { findJsonError } from './json-data.js';
 import { describeGiven } from './option-checks.js';
 import { isWellFormed, utf8Length } from './text.js';
 
@@ -17,10 +17,10 @@ export function checkName(what: string, name: unknown, bytesMax: number): void {
 
 /** Returns a value as JSON. Throws `invalid-value` if JSON would change the value, and `too-large` above `bytesMax`. */
 export function checkJson(what: string, value: unknown, bytesMax: number): string {
-  const fault = findJsonFault(value);
-  if (fault !== undefined) {
-    const place = fault.path === '' ? '' : ` (at ${fault.path})`;
-    throw new ClusterError('invalid-value', `${what} must be JSON: ${fault.why}${place}`);
+  const error = findJsonError(value);
+  if (error !== undefined) {
+    const place = error.path === '' ? '' : ` (at ${error.path})`;
+    throw new ClusterError('invalid-value', `${what} must be JSON: ${error.why}${place}`);
   }
   const text = JSON.stringify(value);
   const bytes = utf8Length(text);

@@ -12,20 +12,20 @@ export const tenantName = {
   expected: 'up to 24 small letters and digits, with single dashes between them',
 };
 
-const mark = 'tenant--';
+const tenantPrefix = 'tenant--';
 
 /**
  * Returns the cluster-wide name of a client id, product, device, rule, stream or resource. Without a tenant, the name
  * is unchanged.
  */
 export function toClusterName(tenant: string | undefined, name: string): string {
-  return tenant === undefined ? name : `${mark}${tenant}.${name}`;
+  return tenant === undefined ? name : `${tenantPrefix}${tenant}.${name}`;
 }
 
 /** Returns the tenant of a cluster-wide name, or `undefined` if it has none. */
 export function findTenant(name: string): string | undefined {
-  if (!name.startsWith(mark)) return undefined;
-  const tenant = name.slice(mark.length, name.indexOf('.') + 1).slice(0, -1);
+  if (!name.startsWith(tenantPrefix)) return undefined;
+  const tenant = name.slice(tenantPrefix.length, name.indexOf('.') + 1).slice(0, -1);
   return tenantName.pattern.test(tenant) ? tenant : undefined;
 }
 
@@ -81,7 +81,7 @@ export function readLoginName(login: string): { readonly tenant: string | undefi
 }
 
 /** Removes a tenant's prefixes from all names and topics in a message for that tenant, such as an error. */
-export function toOwnText(tenant: string, text: string): string {
+export function stripTenantPrefixes(tenant: string, text: string): string {
   return text
     .replaceAll(toClusterName(tenant, ''), '')
     .replaceAll(`${busRootOf(tenant)}/`, '/')

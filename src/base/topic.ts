@@ -29,16 +29,16 @@ export interface TopicCapture {
 
 /** Returns the normal form of a topic. Throws `invalid-topic` for a wildcard or a malformed path. */
 export function normalizeTopic(topic: string): string {
-  assertText('a topic', topic);
-  const wrong = findTopicFault(topic);
-  if (wrong !== undefined) {
-    throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${wrong}`);
+  assertString('a topic', topic);
+  const error = findTopicError(topic);
+  if (error !== undefined) {
+    throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${error}`);
   }
   return addSlash(topic);
 }
 
 /** Returns the reason why a topic is invalid, or `undefined` if a program may publish on it. */
-export function findTopicFault(topic: string): string | undefined {
+export function findTopicError(topic: string): string | undefined {
   if (topic.length > topicLengthMax) return `it is longer than ${topicLengthMax} characters`;
   let segments = 1;
   let segmentStart = topic.charCodeAt(0) === slash ? 1 : 0;
@@ -61,8 +61,8 @@ export function findTopicFault(topic: string): string | undefined {
 
 /** Parses a pattern and expands its alternatives. Throws `invalid-topic`, with the invalid segment and the reason. */
 export function parsePattern(text: string): readonly TopicPattern[] {
-  assertText('a pattern', text);
-  if (findTopicFault(text) === undefined) return [new PlainPattern(addSlash(text))];
+  assertString('a pattern', text);
+  if (findTopicError(text) === undefined) return [new PlainPattern(addSlash(text))];
   const { choices, captures } = readChoices(text);
   return expand(choices).map((whole, number) =>
     // A capture is a wildcard, so a pattern with captures is never exact.
@@ -85,8 +85,8 @@ export interface PatternSize {
 
 /** Validates a pattern like `parsePattern`, and returns its size without expanding it. */
 export function measurePattern(text: string): PatternSize {
-  assertText('a pattern', text);
-  if (findTopicFault(text) === undefined) {
+  assertString('a pattern', text);
+  if (findTopicError(text) === undefined) {
     const topic = addSlash(text);
     return { count: 1, length: topic.length, segments: topicToSegments(topic).length, exact: true };
   }
@@ -116,7 +116,7 @@ function readChoices(text: string): Choices {
   // Collapse consecutive ** into one. A final # counts as **.
   const raw = trimSlashes(text)
     .split('/')
-    .filter((segment, index, all) => !(isDouble(segment, index, all) && all[index - 1] === '**'));
+    .filter((segment, index, all) => !(isDoubleStar(segment, index, all) && all[index - 1] === '**'));
   if (raw.length > topicSegmentsMax) fail(`it has more than ${topicSegmentsMax} segments`);
   const captures: TopicCapture[] = [];
   const choices = raw.map((segment, index) => parseSegment(segment, { index, last: raw.length - 1, captures, fail }));
@@ -187,12 +187,12 @@ export function matchesPattern(pattern: string, topic: readonly string[]): boole
   let retryAt = -1;
   let retryIndex = 0;
   for (;;) {
-    if (at < end && isDoubleAt(pattern, at)) {
+    if (at < end && isDoubleStarAt(pattern, at)) {
       retryAt = findNextSegment(pattern, at);
       if (retryAt >= end) return true;
       at = retryAt;
       retryIndex = index;
-    } else if (at < end && index < topic.length && takesSegment(pattern, at, topic[index] ?? '')) {
+    } else if (at < end && index < topic.length && matchesSegmentAt(pattern, at, topic[index] ?? '')) {
       at = findNextSegment(pattern, at);
       index += 1;
     } else {
@@ -220,12 +220,12 @@ export function findNextSegment(pattern: string, at: number): number {
 }
 
 /** Whether the segment at offset `at` of an unparsed pattern is `**` or `#`. */
-export function isDoubleAt(pattern: string, at: number): boolean {
+export function isDoubleStarAt(pattern: string, at: number): boolean {
   return pattern.charCodeAt(at) === 0x23 || pattern.startsWith('**', at);
 }
 
 /** Whether the segment at offset `at` of an unparsed pattern is a wildcard, or has `segment` among its alternatives. */
-export function takesSegment(pattern: string, at: number, segment: string): boolean {
+export function matchesSegmentAt(pattern: string, at: number, segment: string): boolean {
   if (isWildcardCode(pattern.charCodeAt(at))) return true;
   let start = at;
   for (let index = at; ; index += 1) {
@@ -289,10 +289,12 @@ function findSegmentEnd(topic: string, start: number, segment: string): number {
 function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   const segments = topicToSegments(topic);
   // The backtracking search is slowest when it fails, so check for a match first.
-  const places = matchesPattern(pattern.text, segments) ? placeSegments(pattern.segments, segments, 0, 0) : undefined;
-  if (places === undefined) return {};
+  const positions = matchesPattern(pattern.text, segments)
+    ? alignSegments(pattern.segments, segments, 0, 0)
+    : undefined;
+  if (positions === undefined) return {};
   return Object.fromEntries(
-    pattern.captures.map((capture) => [capture.name, segments[places[capture.index] ?? -1] ?? '']),
+    pattern.captures.map((capture) => [capture.name, segments[positions[capture.index] ?? -1] ?? '']),
   );
 }
 
@@ -301,7 +303,7 @@ function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<s
  * meaning in topics become `%XX`, so different names always give different segments. `segmentToText` is the inverse.
  */
 export function topicSegment(name: string): string {
-  assertText('a name for a segment', name);
+  assertString('a name for a segment', name);
   if (name === '') return '%';
   if (/^[\w.:-]+$/.test(name)) return name;
   return name.replaceAll(
@@ -312,13 +314,13 @@ export function topicSegment(name: string): string {
 
 /** Returns the name from which `topicSegment` made a segment. */
 export function segmentToText(segment: string): string {
-  assertText('a segment', segment);
+  assertString('a segment', segment);
   if (segment === '%') return '';
   return segment.replaceAll(/%([0-9A-F]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
 /** Checks the type at run time, because a JavaScript caller can pass anything. */
-function assertText(what: string, given: unknown): void {
+function assertString(what: string, given: unknown): void {
   if (typeof given !== 'string') {
     throw new ClusterError('invalid-topic', `${what} must be a string, not ${describeGiven(given)}`);
   }
@@ -351,7 +353,7 @@ interface SegmentContext {
 }
 
 /** Whether a segment is `**`, or a final `#`, which means the same. */
-function isDouble(segment: string, index: number, all: readonly string[]): boolean {
+function isDoubleStar(segment: string, index: number, all: readonly string[]): boolean {
   return segment === '**' || (segment === '#' && index === all.length - 1);
 }
 
@@ -384,7 +386,7 @@ function parseSegment(segment: string, context: SegmentContext): readonly string
  * combinations.
  */
 function expand(choices: readonly (readonly string[])[]): string[] {
-  let texts = [''];
+  let patterns = [''];
   let fixed = '';
   for (const choice of choices) {
     if (choice.length === 1) {
@@ -392,11 +394,11 @@ function expand(choices: readonly (readonly string[])[]): string[] {
       continue;
     }
     const parts = choice.map((segment) => `${fixed}/${segment}`);
-    texts = texts.flatMap((text) => parts.map((part) => text + part));
+    patterns = patterns.flatMap((text) => parts.map((part) => text + part));
     fixed = '';
   }
   // `join` creates a flat string, which uses less heap than the rope that concatenation creates.
-  return texts.map((text) => [text, fixed].join(''));
+  return patterns.map((text) => [text, fixed].join(''));
 }
 
 /**
@@ -414,7 +416,7 @@ function pickSegments(choices: readonly (readonly string[])[], number: number): 
 }
 
 /** The index at which each pattern segment matches, or `undefined`. `**` matches as few segments as possible. */
-function placeSegments(
+function alignSegments(
   pattern: readonly string[],
   topic: readonly string[],
   patternAt: number,
@@ -424,12 +426,12 @@ function placeSegments(
   if (segment === undefined) return topicAt === topic.length ? [] : undefined;
   if (segment === '**') {
     for (let skip = topicAt; skip <= topic.length; skip += 1) {
-      const rest = placeSegments(pattern, topic, patternAt + 1, skip);
+      const rest = alignSegments(pattern, topic, patternAt + 1, skip);
       if (rest !== undefined) return [topicAt, ...rest];
     }
     return undefined;
   }
   if (topicAt >= topic.length || (segment !== '*' && segment !== topic[topicAt])) return undefined;
-  const rest = placeSegments(pattern, topic, patternAt + 1, topicAt + 1);
+  const rest = alignSegments(pattern, topic, patternAt + 1, topicAt + 1);
   return rest === undefined ? undefined : [topicAt, ...rest];
 }

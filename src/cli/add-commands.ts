@@ -8,7 +8,7 @@ import { readVariable } from '../config/settings.js';
 import { must } from '../base/assert.js';
 import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import { toJson } from '../base/plain-json.js';
-import { type Command, type CommandGroup, defineCommand, type Work } from '../host/commands/command.js';
+import { type Command, type CommandGroup, defineCommand, type CommandRuntime } from '../host/commands/command.js';
 import { flag, json } from '../host/operations/inputs.js';
 import type { Entry, Operation, PlainCommand } from '../host/operations/operation.js';
 import { loadOperations } from '../node/all-operations.js';
@@ -76,7 +76,7 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
 }
 
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
-  const typed: Work['typed'][number][] = [];
+  const typed: CommandRuntime['typed'][number][] = [];
   for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
     const option = toOption(field);
     if (field === commonFlags.node) option.default(readVariable(context.terminal.env, 'SCALEBUS_NODE'));

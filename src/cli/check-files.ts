@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { findDoubts } from '../config/doubtful-texts.js';
+import { findYamlWarnings } from '../config/doubtful-texts.js';
 import { formOf } from '../config/field.js';
 import { isRecord } from '../config/faults.js';
 import { findField } from '../config/read.js';
@@ -42,7 +42,12 @@ export async function checkFile(
   try {
     type ??= await findType(file);
     const warnings = (await checks[type](file, extensions)) ?? [];
-    return { file, type, faults: [], warnings: [...warnings, ...findDoubts({ file, text: await readText(file) })] };
+    return {
+      file,
+      type,
+      faults: [],
+      warnings: [...warnings, ...findYamlWarnings({ file, text: await readText(file) })],
+    };
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error;
     const lines = withoutCode(error.message)

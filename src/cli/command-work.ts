@@ -6,7 +6,12 @@ import { waitMaxMs } from '../base/limits.js';
 import { toJson } from '../base/plain-json.js';
 import { every } from '../base/time/every.js';
 import { sleep } from '../base/time/waiting.js';
-import type { AskOptions, GuestWork, NodeWork, Work } from '../host/commands/command.js';
+import type {
+  CommandCallOptions,
+  GuestCommandRuntime,
+  NodeCommandRuntime,
+  CommandRuntime,
+} from '../host/commands/command.js';
 import type { GuestNode } from '../host/commands/guest-node.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { textToValue } from '../host/commands/text-to-value.js';
@@ -33,7 +38,11 @@ export interface CommonFlags {
 }
 
 /** Creates the context for one run of a command: its output, and its access to a node or console. */
-export function createWork({ terminal, connect }: CommandContext, flags: CommonFlags, typed: Work['typed']): NodeWork {
+export function createWork(
+  { terminal, connect }: CommandContext,
+  flags: CommonFlags,
+  typed: CommandRuntime['typed'],
+): NodeCommandRuntime {
   const { json, timeoutMs } = flags;
   const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
   const openConsole = (signal = terminal.signal): ReturnType<typeof openClient> => {
@@ -44,7 +53,7 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
       'this command needs a login, not the cluster key: use scalebus login, and leave --node and SCALEBUS_NODE unset or set them to the URL of the console',
     );
   };
-  const work: NodeWork = {
+  const work: NodeCommandRuntime = {
     terminal,
     json,
     typed,
@@ -98,11 +107,11 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
  * Adds the methods that call a node. A guest calls methods by name, so this overload is the one place where the command
  * line trusts a node's response to have the method's types.
  */
-function withGuest(work: NodeWork, guest: GuestNode): GuestWork;
-function withGuest(work: NodeWork, guest: GuestNode): object {
+function withGuest(work: NodeCommandRuntime, guest: GuestNode): GuestCommandRuntime;
+function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
   const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
     (await guest.instances(name)).map(({ node }) => node).toSorted();
-  const findService = async (service: BuiltInService): Promise<AskOptions> => {
+  const findService = async (service: BuiltInService): Promise<CommandCallOptions> => {
     const [{ absent }, node] = [service, guest.host.name];
     if (absent === undefined) return { node };
     for (let waitedMs = 0; ; waitedMs += 100) {
@@ -113,8 +122,8 @@ function withGuest(work: NodeWork, guest: GuestNode): object {
     }
   };
   // Cache the node of each service, because an import makes a call for each row.
-  const found = new Map<BuiltInService, Promise<AskOptions>>();
-  const locate = (service: BuiltInService): Promise<AskOptions> => {
+  const found = new Map<BuiltInService, Promise<CommandCallOptions>>();
+  const locate = (service: BuiltInService): Promise<CommandCallOptions> => {
     const place = found.get(service) ?? findService(service);
     found.set(service, place);
     return place;
@@ -125,7 +134,7 @@ function withGuest(work: NodeWork, guest: GuestNode): object {
     pause,
     nodesOf,
     require: locate,
-    ask: async (wire: Wire, input: unknown, options?: AskOptions) => {
+    ask: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
       const { service, name } = wire;
       const usual = await locate(service);
       const able = await wire.findAble?.(input, () => guest.instances(service.name));

@@ -4,7 +4,7 @@ import { isRecord } from '../config/faults.js';
 import type { Variables } from '../config/field.js';
 import { findField, read } from '../config/read.js';
 import { decodeTextFile } from '../config/text-file.js';
-import { parseYaml, type PlacedFault, type YamlDocument } from '../config/yaml.js';
+import { parseYaml, type LocatedError, type YamlDocument } from '../config/yaml.js';
 import { ClusterError, errorText } from '../base/errors.js';
 import { configFileFields } from './config-fields.js';
 
@@ -96,7 +96,7 @@ function readText(path: string): string {
   throw new Error(`the file ${path} is not UTF-8 text`);
 }
 
-function refusal(file: string, faults: readonly PlacedFault[], cause?: unknown): ClusterError {
+function refusal(file: string, faults: readonly LocatedError[], cause?: unknown): ClusterError {
   const lines = faults.map(({ line, column, message }) => `config file ${file}:${line}:${column}: ${message}`);
   return new ClusterError('invalid-options', lines.join('\n'), { cause, details: faults });
 }

@@ -21,7 +21,7 @@ import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import { type Flags, readVariable } from '../config/settings.js';
 import { type Address, addressToText, findAddress } from '../base/address.js';
-import { readProcessFacts } from '../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../io/nodejs/process-facts.js';
 import { openClient } from './login/console-client.js';
 import { findLogin, type Login } from './login/saved-login.js';
 import { type NodeConfig, resolveNodeConfig } from './node-config.js';
@@ -85,7 +85,7 @@ async function findOwnNode(
 
 function checkOwnName(deps: NetworkDeps, node: NodeConfig['node']): ReturnType<typeof checkAdvertised> {
   const { advertise, profile, host = profile?.host ?? '127.0.0.1' } = node;
-  return checkAdvertised(deps.resolver, { advertise, host, machineHosts: readProcessFacts(host).addresses });
+  return checkAdvertised(deps.resolver, { advertise, host, machineHosts: readProcessInfo(host).addresses });
 }
 
 async function* checkCluster(
@@ -144,6 +144,6 @@ async function* checkLinkPorts(
 
 function findOwnAddresses({ host, port }: Address): readonly string[] {
   const isEvery = host === '0.0.0.0' || host === '::';
-  const hosts = isEvery ? ['127.0.0.1', '::1', ...readProcessFacts(host).addresses] : [host];
+  const hosts = isEvery ? ['127.0.0.1', '::1', ...readProcessInfo(host).addresses] : [host];
   return hosts.map((one) => addressToText({ host: one, port }));
 }

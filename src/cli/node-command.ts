@@ -13,7 +13,7 @@ import { loadProtocols } from '../features/devices/commands/load-protocols.js';
 import { wasDrained } from '../features/operations/drain.js';
 import type { NodeProgress } from '../node/processes/supervised-process.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
-import { tagTexts } from '../node/commands/members-table.js';
+import { formatTags } from '../node/commands/members-table.js';
 import { loadExtensions, type NodeExtensions } from './load-extensions.js';
 import type { NodeConfig } from './node-config.js';
 import { terminalLogger } from './terminal-logger.js';
@@ -177,7 +177,7 @@ function watchMembers(node: ClusterNode, say: Say): Promise<'replaced'> {
       next: (event) => {
         if (event.kind === 'snapshot') return say('members', { names: event.members.map((member) => member.name) });
         const { name, address } = event.member;
-        const tags = tagTexts(event.member, false);
+        const tags = formatTags(event.member, false);
         return say(event.kind, { name, address, ...(tags.length === 0 ? {} : { tags }) });
       },
       complete: () => resolve('replaced'),

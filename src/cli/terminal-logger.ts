@@ -1,5 +1,5 @@
 import type { Logger, LogLevel } from '../base/logger.js';
-import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine } from '../io/nodejs/repeat-limit-logger.js';
+import { type LogEntry, RepeatLimitLogger, logEntryToJson, logEntryToLine } from '../io/nodejs/repeat-limit-logger.js';
 import { type Terminal } from '../host/commands/terminal.js';
 
 /**
@@ -7,8 +7,8 @@ import { type Terminal } from '../host/commands/terminal.js';
  * standard output.
  */
 export function terminalLogger(terminal: Terminal, json: boolean, level?: LogLevel): Logger {
-  const format = json ? noticeToJson : noticeToLine;
-  const print = (notice: Notice, timeMs: number): void => {
+  const format = json ? logEntryToJson : logEntryToLine;
+  const print = (notice: LogEntry, timeMs: number): void => {
     // The command prints each entry of the audit log on standard output.
     if (notice.level !== 'info' || notice.text !== 'audit') terminal.note(format(notice, timeMs));
   };

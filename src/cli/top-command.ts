@@ -2,7 +2,7 @@ import pc from 'picocolors';
 import type { BusLinkInfo } from '../cluster/bus/link-info.js';
 import { onAbort } from '../base/abort-listener.js';
 import type { MonotonicMs } from '../base/clock.js';
-import type { GuestWork } from '../host/commands/command.js';
+import type { GuestCommandRuntime } from '../host/commands/command.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import type { SubscriptionTiming } from '../cluster/bus/api.js';
 import { toJson } from '../base/plain-json.js';
@@ -12,7 +12,7 @@ import { waitFor } from '../base/time/waiting.js';
 const topPeriodMs = 1000;
 
 /** `scalebus top`: members, links, subscriptions and topics with their rates, once or until the command is interrupted. */
-export async function showTop({ guest, terminal, json }: GuestWork, once: boolean): Promise<void> {
+export async function showTop({ guest, terminal, json }: GuestCommandRuntime, once: boolean): Promise<void> {
   const { clock, signal } = terminal;
   let before: TopSample | undefined;
   while (!signal.aborted) {

@@ -5,24 +5,24 @@ import { parseYaml } from './yaml.js';
  * Returns warnings for YAML strings that look like a name, a topic, a list or a number, but are not. They may be
  * intentional, so the file is neither rejected nor changed. A warning never quotes the string, which may be a secret.
  */
-export function findDoubts({ file, text }: { readonly file: string; readonly text: string }): readonly string[] {
+export function findYamlWarnings({ file, text }: { readonly file: string; readonly text: string }): readonly string[] {
   const lines: string[] = [];
   for (const document of parseYaml(text)) {
     visit(document.tree, {
       Scalar: (key, { value, type, range }, parents) => {
         const pair = parents.at(-1);
-        const ofName = key === 'key' && isPair(pair) ? findNameDoubt(String(value), pair) : undefined;
-        const doubt = ofName ?? findDoubt(String(value), type);
-        if (doubt === undefined) return undefined;
+        const keyWarning = key === 'key' && isPair(pair) ? findKeyWarning(String(value), pair) : undefined;
+        const warning = keyWarning ?? findScalarWarning(String(value), type);
+        if (warning === undefined) return undefined;
         const { line, column } = document.placeAt(range?.[0] ?? 0);
-        return lines.push(`${file}:${line}:${column}: ${doubt}`) < doubtsMax ? undefined : visit.BREAK;
+        return lines.push(`${file}:${line}:${column}: ${warning}`) < warningsMax ? undefined : visit.BREAK;
       },
     });
   }
-  return lines.slice(0, doubtsMax);
+  return lines.slice(0, warningsMax);
 }
 
-const doubtsMax = 10;
+const warningsMax = 10;
 /** Warning for a decimal comma in a flow map, where YAML reads `n: 1,5` as `n: 1` and a key `5`. */
 const loneNumber = 'this number is a name without a value; write decimals with a dot, as in 1.5';
 /** Matches a word or a topic. It excludes addresses, which have a colon, because address fields accept commas. */
@@ -35,7 +35,7 @@ const policy = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
 /** Matches an amount whose dot may be a thousands separator: many countries write 1095 days as `1.095d`. */
 const groupedAmount = /^[1-9]\d{0,2}\.\d{3} ?(?:ms|[smhd]|(?:sec|second|min|minute|hour|day)s?|[kmgt]i?b)$/i;
 
-function findNameDoubt(name: string, { value }: Pair): string | undefined {
+function findKeyWarning(name: string, { value }: Pair): string | undefined {
   if (value === null && /^\d+$/.test(name)) return loneNumber;
   const isEmpty = value === null || (isScalar(value) && (value.value ?? '') === '');
   return isEmpty && policy.test(name)
@@ -43,7 +43,7 @@ function findNameDoubt(name: string, { value }: Pair): string | undefined {
     : undefined;
 }
 
-function findDoubt(text: string, type: Scalar.Type | undefined): string | undefined {
+function findScalarWarning(text: string, type: Scalar.Type | undefined): string | undefined {
   if (groupedAmount.test(text)) {
     return 'the dot here begins decimals; write thousands without it, or a fraction with a smaller unit';
   }

@@ -1,5 +1,13 @@
 import { describeGiven } from '../base/option-checks.js';
-import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading, unitNameOf } from './field.js';
+import {
+  type Field,
+  type FieldError,
+  type FieldPath,
+  formOf,
+  holdsSecret,
+  type ReadContext,
+  unitNameOf,
+} from './field.js';
 import { durationToText, sizeToText } from './units.js';
 
 /** Formats a field path, such as `retry.backoff` or `logins[0].kind`. */
@@ -7,25 +15,25 @@ export function pathToText(path: FieldPath): string {
   return path.map((step, index) => (typeof step === 'number' ? `[${step}]` : index === 0 ? step : `.${step}`)).join('');
 }
 
-/** Records an error for the value being read. `todo` tells the user how to fix it. */
+/** Records an error for the value being read. `advice` tells the user how to fix it. */
 export function report(
-  { path, options, faults }: Reading,
-  todo: string,
-  about: FieldFault['about'] = 'value',
+  { path, options, faults }: ReadContext,
+  advice: string,
+  about: FieldError['about'] = 'value',
 ): undefined {
   const { of } = options;
   const name = pathToText([...(options.path ?? []), ...path]);
   const subject = of === undefined ? name : name === '' ? `the options of ${of}` : `option ${name}`;
-  faults.push({ path, about, message: subject === '' ? todo : `${subject}: ${todo}` });
+  faults.push({ path, about, message: subject === '' ? advice : `${subject}: ${advice}` });
   return undefined;
 }
 
 /** Records an error that says what the field expects and what was given. */
-export function reportExpected(field: Field, reading: Reading, about: FieldFault['about']): undefined {
+export function reportExpected(field: Field, reading: ReadContext, about: FieldError['about']): undefined {
   return report(reading, `give ${expectedOf(field)}, not ${describe(field, reading)}`, about);
 }
 
-function describe(field: Field, { value, typed, options }: Reading): string {
+function describe(field: Field, { value, typed, options }: ReadContext): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
   // A secret may also be in the wrong field: inside a URL, or as the content of a file.
@@ -57,10 +65,10 @@ export function expectedOf(field: Field): string {
       .map(expectedOf)
       .join(', or ');
   }
-  return plainWords[form.kind];
+  return expectedByKind[form.kind];
 }
 
-const plainWords = {
+const expectedByKind = {
   name: 'a name',
   boolean: 'true or false',
   address: 'host:port, or [ipv6]:port',

@@ -104,7 +104,7 @@ export type Form =
   | { readonly kind: 'union'; readonly tag: string; readonly groups: Readonly<Record<string, Group>> }
   | { readonly kind: 'either'; readonly choices: readonly Field[] }
   | { readonly kind: 'lazy'; readonly get: () => Field }
-  | { readonly kind: 'converted'; readonly from: Field; convert(value: unknown, reading: Reading): unknown };
+  | { readonly kind: 'converted'; readonly from: Field; convert(value: unknown, reading: ReadContext): unknown };
 
 /** The presence that these traits declare. */
 export type PresenceOf<T> = T extends { readonly required: true }
@@ -222,7 +222,7 @@ export interface ReadOptions {
 }
 
 /** One validation error. The message begins with the name of the field. */
-export interface FieldFault {
+export interface FieldError {
   readonly path: FieldPath;
   readonly message: string;
   /**
@@ -233,12 +233,12 @@ export interface FieldFault {
 }
 
 /** The value that is being read, with its path, its source text (`typed`), and the list that collects errors. */
-export interface Reading {
+export interface ReadContext {
   readonly value: unknown;
   readonly typed: unknown;
   readonly path: FieldPath;
   readonly options: ReadOptions;
-  readonly faults: FieldFault[];
+  readonly faults: FieldError[];
   /** The value was given under the name without `Ms`, so it must have a unit. */
   readonly needsUnit?: boolean;
 }

@@ -8,7 +8,7 @@ import { durationToText, sizeToText } from './units.js';
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
 /** Where a schema is in its document, and which kind of input it describes. */
-export interface SchemaPlace {
+export interface SchemaContext {
   /**
    * True for a file, which may use every spelling of a name, and numbers in place of strings. JSON in a request has one
    * name and one type for each field.
@@ -27,15 +27,15 @@ export interface SchemaPlace {
  * Returns the JSON Schema of a field, with its descriptions and defaults. Fields that can only be set in code are
  * omitted.
  */
-export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new Map() }: SchemaPlace): JsonSchema {
+export function fieldToSchema(field: Field, { isFile, pointer = '#', outer = new Map() }: SchemaContext): JsonSchema {
   const form = formOf(field);
   const description = descriptionOf(field);
-  const defaultValue = usualOf(field, isFile);
+  const defaultValue = defaultOf(field, isFile);
   const known = outer.get(form);
-  const place = { isFile, pointer, outer: new Map([...outer, [form, pointer]]) };
+  const context = { isFile, pointer, outer: new Map([...outer, [form, pointer]]) };
   return {
     ...(description === '' ? {} : { description }),
-    ...(known === undefined ? formToSchema(form, place) : { $ref: known }),
+    ...(known === undefined ? formToSchema(form, context) : { $ref: known }),
     ...(defaultValue === undefined ? {} : { default: defaultValue }),
     ...(field.traits.isOld === true ? { deprecated: true } : {}),
   };
@@ -47,7 +47,7 @@ export function descriptionOf({ traits: { doc, about } }: Field): string {
 }
 
 /** Returns the default of a field. With `hasUnits`, a duration or size is formatted with its unit. */
-export function usualOf(field: Field, hasUnits: boolean): unknown {
+export function defaultOf(field: Field, hasUnits: boolean): unknown {
   const { defaultValue } = field.traits;
   const form = formOf(field);
   if (form.kind === 'group') return undefined;
@@ -56,12 +56,12 @@ export function usualOf(field: Field, hasUnits: boolean): unknown {
   return form.kind === 'size' && defaultValue % 1024 === 0 ? sizeToText(defaultValue) : defaultValue;
 }
 
-type Place = Required<SchemaPlace>;
+type ResolvedContext = Required<SchemaContext>;
 
-function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema {
-  const below = (steps: string): Place => ({ ...place, pointer: `${place.pointer}/${steps}` });
-  if (form.kind === 'lazy') return fieldToSchema(form.get(), place);
-  if (form.kind === 'group') return groupToSchema(form.shape, place);
+function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext): JsonSchema {
+  const below = (steps: string): ResolvedContext => ({ ...context, pointer: `${context.pointer}/${steps}` });
+  if (form.kind === 'lazy') return fieldToSchema(form.get(), context);
+  if (form.kind === 'group') return groupToSchema(form.shape, context);
   if (form.kind === 'map') {
     const limit = form.max === undefined ? {} : { maxProperties: form.max };
     return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')), ...limit };
@@ -82,10 +82,10 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
       allOf,
     };
   }
-  if (form.kind !== 'list') return leafToSchema(form, place.isFile);
+  if (form.kind !== 'list') return leafToSchema(form, context.isFile);
   if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, below('items')) };
   const one = fieldToSchema(form.item, below('anyOf/0'));
-  return { anyOf: [one, { type: 'array', items: { $ref: `${place.pointer}/anyOf/0` } }] };
+  return { anyOf: [one, { type: 'array', items: { $ref: `${context.pointer}/anyOf/0` } }] };
 }
 
 /** Applies `schema` only to objects whose field `tag` is `word`. */
@@ -94,20 +94,20 @@ export function selectedBy(tag: string, word: string, schema: JsonSchema): JsonS
   return { if: { not: { type: 'object', required: [tag], properties: { [tag]: { const: word } } } }, else: schema };
 }
 
-function groupToSchema(shape: Shape, place: Place, given: JsonSchema = {}): JsonSchema {
+function groupToSchema(shape: Shape, context: ResolvedContext, given: JsonSchema = {}): JsonSchema {
   const properties: Record<string, unknown> = { ...given };
   // Alternative spellings go into `patternProperties`, which editors accept but do not suggest.
   const patternProperties: Record<string, unknown> = {};
   const needed: (readonly string[])[] = [];
   for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
-    const first = place.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
-    const spellings = place.isFile ? [first, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
-    const pointer = `${place.pointer}/properties/${first}`;
+    const first = context.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
+    const spellings = context.isFile ? [first, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
+    const pointer = `${context.pointer}/properties/${first}`;
     const shown = first === name ? field : underUnitName(field);
-    properties[first] = fieldToSchema(shown, { ...place, pointer });
+    properties[first] = fieldToSchema(shown, { ...context, pointer });
     for (const other of spellings.filter((spelling) => spelling !== first)) {
       const takesNumber = shown !== field && !bothCases(first).includes(other);
-      patternProperties[`^${other}$`] = takesNumber ? formToSchema(formOf(field), place) : { $ref: pointer };
+      patternProperties[`^${other}$`] = takesNumber ? formToSchema(formOf(field), context) : { $ref: pointer };
     }
     if (field.traits.required === true) needed.push([...new Set(spellings)]);
   }

@@ -8,7 +8,7 @@ import type {
   PresenceIn,
   PresenceOf,
   Range,
-  Reading,
+  ReadContext,
   Resolved,
   ResolvedShape,
   Shape,
@@ -256,7 +256,7 @@ export function either<const Choices extends readonly Field[], const T extends T
  */
 export function converted<F extends Field, Out>(
   from: F,
-  convert: (value: Resolved<F>, reading: Reading) => Out,
+  convert: (value: Resolved<F>, reading: ReadContext) => Out,
 ): Field<Given<F>, Out, PresenceIn<F>> {
   return { form: { kind: 'converted', from, convert }, traits: from.traits };
 }

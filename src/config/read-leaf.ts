@@ -1,6 +1,6 @@
 import { is } from 'valibot';
 import { errorText, withoutCode } from '../base/errors.js';
-import type { Field, LeafForm, Reading, ReadOptions } from './field.js';
+import type { Field, LeafForm, ReadContext, ReadOptions } from './field.js';
 import { schemaOf } from './leaf-schema.js';
 import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
 import {
@@ -13,37 +13,37 @@ import {
 import { findDurationMs, findSizeBytes } from './units.js';
 
 /** Reads a value that has no nested fields. On an error, records it and returns `undefined`. */
-export function readLeaf(field: Field, form: LeafForm, reading: Reading): unknown {
-  const { options } = reading;
-  if (isGrouped(form, reading)) {
+export function readLeaf(field: Field, form: LeafForm, context: ReadContext): unknown {
+  const { options } = context;
+  if (isGrouped(form, context)) {
     return report(
-      reading,
-      `${findTyped(reading)} may mean thousands; write it without the dot, or with fewer decimals`,
+      context,
+      `${findSourceText(context)} may mean thousands; write it without the dot, or with fewer decimals`,
     );
   }
   const isSecret = form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
-  const value = isSecret ? readSecret(field, form, reading) : fromText(form, withoutRadix(form, reading));
+  const value = isSecret ? readSecret(field, form, context) : fromText(form, parseRadix(form, context));
   if (isSecret && typeof value !== 'string') return value;
   if (is(schemaOf(form), value)) {
-    if (!isSecret) warnOfPlaceholder(value, reading);
-    return form.kind === 'path' ? completePath(String(value), options) : value;
+    if (!isSecret) warnOfPlaceholder(value, context);
+    return form.kind === 'path' ? resolvePath(String(value), options) : value;
   }
-  if (!isSecret) return reportExpected(field, reading, 'type');
-  return report(reading, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+  if (!isSecret) return reportExpected(field, context, 'type');
+  return report(context, `give ${expectedOf(field)}, not ${String(value).length} characters`);
 }
 
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
 
 /** Whether a number such as `20.000` must be rejected, because its dot may be a thousands separator. */
-function isGrouped({ kind }: LeafForm, reading: Reading): boolean {
+function isGrouped({ kind }: LeafForm, context: ReadContext): boolean {
   return (
     numberKinds.has(kind) &&
-    reading.options.refusesGrouping === true &&
-    /^[1-9]\d{0,2}\.\d{3}$/.test(findTyped(reading) ?? '')
+    context.options.refusesGrouping === true &&
+    /^[1-9]\d{0,2}\.\d{3}$/.test(findSourceText(context) ?? '')
   );
 }
 
-function completePath(given: string, { toPath }: ReadOptions): string {
+function resolvePath(given: string, { toPath }: ReadOptions): string {
   return toPath === undefined || given.includes('-----BEGIN') ? given : toPath(given);
 }
 
@@ -51,7 +51,7 @@ function completePath(given: string, { toPath }: ReadOptions): string {
  * Warns about a placeholder outside a secret, where it is not expanded. Only a config file gets the warning, because in
  * a resource such a string is often a template.
  */
-function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePrefix } }: Reading): void {
+function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePrefix } }: ReadContext): void {
   if (warn === undefined || variablePrefix !== undefined || typeof value !== 'string') return;
   const [placeholder] = /\$\{[A-Z][A-Z\d_]*\}/.exec(value) ?? [];
   if (placeholder !== undefined) {
@@ -62,21 +62,21 @@ function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePref
 /**
  * Parses a number with a radix prefix, such as `0x10`, in a flag or variable. In a file, YAML has already done that.
  */
-function withoutRadix({ kind }: LeafForm, reading: Reading): Reading {
-  const { value, options } = reading;
-  if (options.from !== 'text' || typeof value !== 'string' || !numberKinds.has(kind)) return reading;
-  return /^0(?:x[\da-f]+|o[0-7]+|b[01]+)$/i.test(value.trim()) ? { ...reading, value: Number(value) } : reading;
+function parseRadix({ kind }: LeafForm, context: ReadContext): ReadContext {
+  const { value, options } = context;
+  if (options.from !== 'text' || typeof value !== 'string' || !numberKinds.has(kind)) return context;
+  return /^0(?:x[\da-f]+|o[0-7]+|b[01]+)$/i.test(value.trim()) ? { ...context, value: Number(value) } : context;
 }
 
 /** Converts a value to the type of its field, if it was written as another type. */
-function fromText(form: LeafForm, reading: Reading): unknown {
-  const { value, options } = reading;
+function fromText(form: LeafForm, context: ReadContext): unknown {
+  const { value, options } = context;
   const isCode = (options.from ?? 'code') === 'code';
-  if (form.kind === 'duration') return toMs(form, reading, isCode);
+  if (form.kind === 'duration') return toMs(form, context, isCode);
   if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
-  const text = isCode ? undefined : findText(form, reading);
+  const text = isCode ? undefined : findText(form, context);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
-  if (form.kind === 'boolean') return switches.get(text.trim().toLowerCase());
+  if (form.kind === 'boolean') return booleanWords.get(text.trim().toLowerCase());
   if (form.kind === 'choice') {
     const isSame = (word: unknown): boolean => String(word).toLowerCase() === text.toLowerCase();
     return form.words.find((word) => word === value) ?? form.words.find(isSame);
@@ -84,7 +84,7 @@ function fromText(form: LeafForm, reading: Reading): unknown {
   return ['count', 'number', 'size'].includes(form.kind) ? findNumber(value) : text;
 }
 
-const switches: ReadonlyMap<string, boolean> = new Map([
+const booleanWords: ReadonlyMap<string, boolean> = new Map([
   ['true', true],
   ['1', true],
   ['false', false],
@@ -96,7 +96,7 @@ function toBytes(text: string): number | undefined {
   return /\de/i.test(text) ? findNumber(text) : findSizeBytes(text);
 }
 
-function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Reading, isCode: boolean): unknown {
+function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);
   if (typeof amount === 'string') return findDurationMs(amount);
@@ -108,18 +108,18 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Readi
  * Returns the source text of a value. For a path given as `!file`, that is the file name: the content is not a path,
  * and an error that quoted it as one could reveal passwords.
  */
-function findText(form: LeafForm, reading: Reading): string | undefined {
-  return (form.kind === 'path' && !form.takesPem ? findFileName(reading) : undefined) ?? findTyped(reading);
+function findText(form: LeafForm, context: ReadContext): string | undefined {
+  return (form.kind === 'path' && !form.takesPem ? findFileName(context) : undefined) ?? findSourceText(context);
 }
 
 /** Returns the file name, if the value was loaded with `!file`. */
-export function findFileName({ value, typed }: Reading): string | undefined {
+export function findFileName({ value, typed }: ReadContext): string | undefined {
   const isContent = typeof value === 'string' || ArrayBuffer.isView(value);
   return isContent && typeof typed === 'string' && typed !== value ? typed : undefined;
 }
 
 /** Returns a scalar as the user wrote it. */
-function findTyped({ value, typed }: Reading): string | undefined {
+function findSourceText({ value, typed }: ReadContext): string | undefined {
   if (typeof value === 'string') return value;
   if (typeof value !== 'number' && typeof value !== 'boolean') return undefined;
   return typeof typed === 'string' ? typed : String(value);
@@ -132,36 +132,36 @@ export function findNumber(value: unknown): number | undefined {
   return typeof number === 'number' && Number.isFinite(number) ? number : undefined;
 }
 
-function readSecret(field: Field, form: LeafForm, reading: Reading): string | LateSecret | undefined {
-  const { options } = reading;
+function readSecret(field: Field, form: LeafForm, context: ReadContext): string | LateSecret | undefined {
+  const { options } = context;
   const isLate = form.kind === 'secret' && form.isLate;
   try {
-    const before = reading.faults.length;
-    const parts = findParts(reading, isLate);
-    if (reading.faults.length > before) return undefined;
-    if (parts === undefined) return reportExpected(field, reading, 'type');
+    const before = context.faults.length;
+    const parts = findSecretParts(context, isLate);
+    if (context.faults.length > before) return undefined;
+    if (parts === undefined) return reportExpected(field, context, 'type');
     for (const part of parts) {
       if (typeof part === 'string' || part.source === 'file') continue;
       checkVariablePrefix(part.name, options.variablePrefix ?? '');
     }
     return isLate ? parts : joinParts(field, parts, options);
   } catch (error) {
-    return report(reading, withoutCode(errorText(error)));
+    return report(context, withoutCode(errorText(error)));
   }
 }
 
-function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
-  const { value, options } = reading;
+function findSecretParts(context: ReadContext, isLate: boolean): LateSecret | undefined {
+  const { value, options } = context;
   const { from = 'code' } = options;
-  if (isRecord(value)) return from === 'file' || isLate ? findNamed(value, reading) : undefined;
-  const text = from === 'code' ? value : findTyped(reading);
+  if (isRecord(value)) return from === 'file' || isLate ? findSecretReference(value, context) : undefined;
+  const text = from === 'code' ? value : findSourceText(context);
   if (typeof text !== 'string') return undefined;
   if (from !== 'file') return [text];
   // The line break at the end of a file is not part of the secret.
-  if (findFileName(reading) !== undefined) return [withoutLineEnd(text)];
+  if (findFileName(context) !== undefined) return [withoutLineEnd(text)];
   if (options.keepsPlaceholders !== true) return splitSecret(text);
   const warning = findPlaceholderWarning(text);
-  if (warning !== undefined) options.warn?.(`${reading.path.join('.')}: ${warning}`);
+  if (warning !== undefined) options.warn?.(`${context.path.join('.')}: ${warning}`);
   return [text];
 }
 
@@ -169,16 +169,16 @@ function findParts(reading: Reading, isLate: boolean): LateSecret | undefined {
  * Reads `{ env: NAME }` or `{ file: PATH }`. Returns `undefined` if neither key is present, and no parts after it has
  * recorded an error.
  */
-function findNamed(value: Readonly<Record<string, unknown>>, reading: Reading): LateSecret | undefined {
+function findSecretReference(value: Readonly<Record<string, unknown>>, context: ReadContext): LateSecret | undefined {
   const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
   if (key === undefined) return undefined;
-  const typed = isRecord(reading.typed) ? reading.typed[key] : undefined;
-  const name = reading.options.from === 'file' ? findTyped({ ...reading, value: value[key], typed }) : value[key];
+  const typed = isRecord(context.typed) ? context.typed[key] : undefined;
+  const name = context.options.from === 'file' ? findSourceText({ ...context, value: value[key], typed }) : value[key];
   const other = Object.keys(value).find((one) => one !== key);
   if (other === undefined && typeof name === 'string' && name !== '') {
     return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];
   }
-  const wrong = { ...reading, path: [...reading.path, other ?? key] };
+  const wrong = { ...context, path: [...context.path, other ?? key] };
   report(wrong, 'give a string, { env: NAME } or { file: PATH }', other === undefined ? 'value' : 'name');
   return [];
 }

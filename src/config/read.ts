@@ -1,8 +1,8 @@
 import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import {
   type Field,
-  type FieldFault,
-  type Reading,
+  type FieldError,
+  type ReadContext,
   type ReadOptions,
   type Form,
   holdsSecret,
@@ -13,7 +13,7 @@ import {
 } from './field.js';
 import { readLeaf } from './read-leaf.js';
 import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
-import { findMeant, findSpelling, simplify, toCamelCase } from './similar-names.js';
+import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-names.js';
 
 /**
  * Validates a value, converts it and fills in the defaults. Throws `invalid-options` with one line per error. Its
@@ -21,13 +21,13 @@ import { findMeant, findSpelling, simplify, toCamelCase } from './similar-names.
  */
 export function read<F extends Field>(field: F, value: unknown, options?: ReadOptions): Resolved<F>;
 export function read(field: Field, value: unknown, options: ReadOptions = {}): unknown {
-  const faults: FieldFault[] = [];
-  const result = readValue(field, { value, typed: options.typed, path: [], options, faults });
-  if (faults.length === 0) return result;
-  const lines = faults.slice(0, linesMax).map(({ message }) => message);
-  const about = faults.length > faultsMax ? 'at least ' : '';
-  if (faults.length > linesMax) lines.push(`and ${about}${faults.length - linesMax} more mistakes`);
-  const details = faults.slice(0, faultsMax);
+  const errors: FieldError[] = [];
+  const result = readValue(field, { value, typed: options.typed, path: [], options, faults: errors });
+  if (errors.length === 0) return result;
+  const lines = errors.slice(0, linesMax).map(({ message }) => message);
+  const about = errors.length > errorsMax ? 'at least ' : '';
+  if (errors.length > linesMax) lines.push(`and ${about}${errors.length - linesMax} more mistakes`);
+  const details = errors.slice(0, errorsMax);
   // Omit `details` for the options of a program: Node would print them with the error, and there are no line numbers to
   // find.
   throw new ClusterError('invalid-options', lines.join('\n'), options.of === undefined ? { details } : {});
@@ -35,7 +35,7 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
 
 const linesMax = 10;
 /** Reading of a group, list or map stops after this many errors, because an error costs far more than a valid value. */
-const faultsMax = 100;
+const errorsMax = 100;
 
 /** The parts of a resource that `readDocument` needs. `texts` has the source text of each scalar in `fields`. */
 interface Document {
@@ -65,33 +65,33 @@ export function readDocument<F extends Field>(
  * Reads a nested value, and records its errors in the context instead of throwing. It is exported for conversions that
  * read their own parts.
  */
-export function readValue(field: Field, reading: Reading): unknown {
+export function readValue(field: Field, context: ReadContext): unknown {
   const { prepare } = field.traits;
-  if (prepare === undefined || field.form.kind === 'converted') return readForm(field, reading);
-  return readForm(field, { ...reading, value: prepare(reading.value) });
+  if (prepare === undefined || field.form.kind === 'converted') return readForm(field, context);
+  return readForm(field, { ...context, value: prepare(context.value) });
 }
 
-function readForm(field: Field, reading: Reading): unknown {
+function readForm(field: Field, context: ReadContext): unknown {
   const { form } = field;
-  if (reading.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isData(field)) {
-    return report(reading, 'this can only be set in code, not in a file', 'type');
+  if (context.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isData(field)) {
+    return report(context, 'this can only be set in code, not in a file', 'type');
   }
-  if (form.kind === 'lazy') return readValue(form.get(), reading);
-  if (form.kind === 'group') return readGroup(field, form.shape, reading);
-  if (form.kind === 'list') return readList(field, form, reading);
-  if (form.kind === 'union') return readUnion(field, form, reading);
-  if (form.kind === 'either') return readEither(field, form.choices, reading);
-  if (form.kind === 'converted') return readConverted(field, form, reading);
-  return form.kind === 'map' ? readMap(field, form, reading) : readLeaf(field, form, reading);
+  if (form.kind === 'lazy') return readValue(form.get(), context);
+  if (form.kind === 'group') return readGroup(field, form.shape, context);
+  if (form.kind === 'list') return readList(field, form, context);
+  if (form.kind === 'union') return readUnion(field, form, context);
+  if (form.kind === 'either') return readEither(field, form.choices, context);
+  if (form.kind === 'converted') return readConverted(field, form, context);
+  return form.kind === 'map' ? readMap(field, form, context) : readLeaf(field, form, context);
 }
 
-function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' }, reading: Reading): unknown {
-  const { value } = reading;
-  if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, reading, 'type');
+function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' }, context: ReadContext): unknown {
+  const { value } = context;
+  if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, context, 'type');
   const names = Object.keys(value);
-  if (names.length > max) return report(reading, `give at most ${max} names, not ${names.length}`);
-  const entries = readEach(names, reading, (name): [string, unknown] => {
-    const part = stepInto(reading, name);
+  if (names.length > max) return report(context, `give at most ${max} names, not ${names.length}`);
+  const entries = readEach(names, context, (name): [string, unknown] => {
+    const part = stepInto(context, name);
     // A tag may be empty, or be the word `null`.
     const isText = item.form.kind === 'text' && part.value === null && part.typed !== undefined;
     return [name, readValue(item, isText ? { ...part, value: part.typed } : part)];
@@ -101,20 +101,20 @@ function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' },
 
 function readEach<Part, Result>(
   parts: readonly Part[],
-  { faults }: Reading,
+  { faults }: ReadContext,
   readPart: (part: Part, index: number) => Result,
 ): Result[] {
   const results: Result[] = [];
-  const faultsEnd = faults.length + faultsMax;
+  const errorsEnd = faults.length + errorsMax;
   for (const part of parts) {
-    if (faults.length > faultsEnd) break;
+    if (faults.length > errorsEnd) break;
     results.push(readPart(part, results.length));
   }
   return results;
 }
 
 /** Returns the context for one field or item of the current value. */
-function stepInto({ value, typed, path, options, faults }: Reading, step: string | number): Reading {
+function stepInto({ value, typed, path, options, faults }: ReadContext, step: string | number): ReadContext {
   return { value: partOf(value, step), typed: partOf(typed, step), path: [...path, step], options, faults };
 }
 
@@ -124,24 +124,24 @@ function partOf(whole: unknown, step: string | number): unknown {
     : undefined;
 }
 
-function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): unknown {
-  const { options, faults } = reading;
-  if (!isRecord(reading.value)) return reportExpected(field, reading, 'type');
+function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: string): unknown {
+  const { options, faults } = context;
+  if (!isRecord(context.value)) return reportExpected(field, context, 'type');
   const isCode = (options.from ?? 'code') === 'code';
   const forgives = isCode ? field.traits.forgives : undefined;
-  const value = isCode ? withInherited(reading.value, shape) : reading.value;
+  const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
   const givenAs = new Map<string, string>();
-  const faultsEnd = faults.length + faultsMax;
+  const errorsEnd = faults.length + errorsMax;
   for (const key of Object.keys(value)) {
-    if (faults.length > faultsEnd) return result;
+    if (faults.length > errorsEnd) return result;
     if (key === tag) continue;
     const spelling = findField(shape, key, options);
     if (spelling === undefined) {
-      if (options.allowsUnknown !== true && forgives !== 'unknown') faults.push(unknownFault(shape, key, reading));
+      if (options.allowsUnknown !== true && forgives !== 'unknown') faults.push(unknownFieldError(shape, key, context));
       continue;
     }
-    const part = { ...stepInto({ ...reading, value }, key), needsUnit: spelling.needsUnit };
+    const part = { ...stepInto({ ...context, value }, key), needsUnit: spelling.needsUnit };
     const allowsEmpty = [forgives === 'null', isNullAbsent(spelling.field, options)].includes(true);
     if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
     const first = givenAs.get(spelling.name);
@@ -149,7 +149,7 @@ function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): 
     if (first === undefined) result[spelling.name] = readValue(spelling.field, part);
     else report(part, `${first} is the same field; give only one of them`, 'name');
   }
-  return withMissing(shape, result, reading);
+  return withMissing(shape, result, context);
 }
 
 function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): boolean {
@@ -177,7 +177,7 @@ function withInherited(given: object, shape: Shape): object {
  * Fills in the defaults and reports missing required fields. The result is in declaration order, so equal definitions
  * serialize identically.
  */
-function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, group: Reading): unknown {
+function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, group: ReadContext): unknown {
   const entries = Object.entries(shape).map(([name, part]): [string, unknown] => [
     name,
     Object.hasOwn(given, name) ? given[name] : readMissing(part, name, group),
@@ -185,7 +185,7 @@ function withMissing(shape: Shape, given: Readonly<Record<string, unknown>>, gro
   return Object.fromEntries(entries.filter(([, item]) => item !== undefined));
 }
 
-function readMissing(field: Field, name: string, group: Reading): unknown {
+function readMissing(field: Field, name: string, group: ReadContext): unknown {
   const { defaultValue, required } = field.traits;
   if (required === true) return report(stepInto(group, name), `it is missing; give ${expectedOf(field)}`);
   if (defaultValue === undefined || group.options.withoutDefaults === true) return undefined;
@@ -228,35 +228,37 @@ function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   return spellings;
 }
 
-function unknownFault(shape: Shape, key: string, { value, path, options }: Reading): FieldFault {
+function unknownFieldError(shape: Shape, key: string, { value, path, options }: ReadContext): FieldError {
   const isFile = options.from === 'file';
   const usable = Object.entries(shape).filter(([, field]) => field.traits.isOld !== true && (!isFile || isData(field)));
   const unitNames = usable.map(([name, field]) => unitNameOf(shape, name, field) ?? name);
   const names = isFile ? unitNames : usable.map(([name]) => name);
-  const meant = findMeant(key, [...Object.keys(shape), ...unitNames]);
-  const todo = `${meant === undefined ? '' : `did you mean ${meant}? Or `}give ${names.join(', ') || 'no fields'}`;
+  const meant = findSimilarName(key, [...Object.keys(shape), ...unitNames]);
+  const advice = `${meant === undefined ? '' : `did you mean ${meant}? Or `}give ${names.join(', ') || 'no fields'}`;
   const owner = pathToText([...(options.path ?? []), ...path]);
-  const fault = (message: string): FieldFault => ({ path: [...path, key], about: 'name', message });
+  const fieldError = (message: string): FieldError => ({ path: [...path, key], about: 'name', message });
   const within = owner === '' ? '' : `${owner}: `;
   // In both cases YAML has parsed a value as a key. It may be a secret, so the error does not show it.
-  if (key.includes(':')) return fault(`${within}a colon needs a space after it`);
+  if (key.includes(':')) return fieldError(`${within}a colon needs a space after it`);
   if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
-    return fault(`${within}a field has an unknown name and no value; put a string with a comma in quotes, or ${todo}`);
+    return fieldError(
+      `${within}a field has an unknown name and no value; put a string with a comma in quotes, or ${advice}`,
+    );
   }
   const shown = key.slice(0, 80);
-  if (options.of !== undefined) return fault(`${owner || options.of} takes no option ${shown}; ${todo}`);
-  return fault(`${owner === '' ? '' : `${owner}.`}${shown}: there is no such field; ${todo}`);
+  if (options.of !== undefined) return fieldError(`${owner || options.of} takes no option ${shown}; ${advice}`);
+  return fieldError(`${owner === '' ? '' : `${owner}.`}${shown}: there is no such field; ${advice}`);
 }
 
-function readList(field: Field, { item, single, min, max }: Form & { kind: 'list' }, reading: Reading): unknown {
-  const { value, path, options, faults } = reading;
-  const readItems = <Item>(items: readonly Item[], toReading: (one: Item, index: number) => Reading): unknown =>
+function readList(field: Field, { item, single, min, max }: Form & { kind: 'list' }, context: ReadContext): unknown {
+  const { value, path, options, faults } = context;
+  const readItems = <Item>(items: readonly Item[], toContext: (one: Item, index: number) => ReadContext): unknown =>
     items.length >= min && items.length <= max
-      ? readEach(items, reading, (one, index) => readValue(item, toReading(one, index)))
-      : report(reading, `give ${expectedOf(field)}, not ${items.length} items`);
-  if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(reading, index));
-  if (single === false) return reportExpected(field, reading, 'type');
-  if (single === true || typeof value !== 'string') return readItems([reading], (one) => one);
+      ? readEach(items, context, (one, index) => readValue(item, toContext(one, index)))
+      : report(context, `give ${expectedOf(field)}, not ${items.length} items`);
+  if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(context, index));
+  if (single === false) return reportExpected(field, context, 'type');
+  if (single === true || typeof value !== 'string') return readItems([context], (one) => one);
   return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
 }
 
@@ -268,41 +270,41 @@ export function splitList(text: string): readonly string[] {
     .filter((part) => part !== '');
 }
 
-function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, reading: Reading): unknown {
-  const { value } = reading;
-  if (!isRecord(value)) return reportExpected(field, reading, 'type');
+function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, context: ReadContext): unknown {
+  const { value } = context;
+  if (!isRecord(value)) return reportExpected(field, context, 'type');
   const key = findSpelling(tag, Object.keys(value)) ?? tag;
-  const given = { ...stepInto(reading, key), value: value[key] };
+  const given = { ...stepInto(context, key), value: value[key] };
   const word = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, given);
   const group = typeof word === 'string' ? groups[word] : undefined;
-  return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, reading, key));
+  return group === undefined ? undefined : Object.assign({ [tag]: word }, readGroup(group, group.shape, context, key));
 }
 
 /**
  * Returns the result of the first choice that accepts the value. If none does, reports the errors of the first choice
  * of the right type.
  */
-function readEither(field: Field, choices: readonly Field[], reading: Reading): unknown {
-  let closest: readonly FieldFault[] | undefined;
+function readEither(field: Field, choices: readonly Field[], context: ReadContext): unknown {
+  let closest: readonly FieldError[] | undefined;
   for (const choice of choices) {
-    const faults: FieldFault[] = [];
-    const value = readValue(choice, { ...reading, faults });
-    if (faults.length === 0) return value;
-    if (!faults.some(({ about, path }) => about === 'type' && path.length === reading.path.length)) closest ??= faults;
+    const errors: FieldError[] = [];
+    const value = readValue(choice, { ...context, faults: errors });
+    if (errors.length === 0) return value;
+    if (!errors.some(({ about, path }) => about === 'type' && path.length === context.path.length)) closest ??= errors;
   }
-  if (closest === undefined) return reportExpected(field, reading, 'type');
-  for (const fault of closest) reading.faults.push(fault);
+  if (closest === undefined) return reportExpected(field, context, 'type');
+  for (const fieldError of closest) context.faults.push(fieldError);
   return undefined;
 }
 
-function readConverted({ traits }: Field, form: Form & { kind: 'converted' }, reading: Reading): unknown {
-  const before = reading.faults.length;
-  const value = readValue({ form: form.from.form, traits }, reading);
-  if (reading.faults.length > before) return undefined;
+function readConverted({ traits }: Field, form: Form & { kind: 'converted' }, context: ReadContext): unknown {
+  const before = context.faults.length;
+  const value = readValue({ form: form.from.form, traits }, context);
+  if (context.faults.length > before) return undefined;
   try {
-    return form.convert(value, reading);
+    return form.convert(value, context);
   } catch (error) {
     if (error instanceof ClusterError && error.code !== 'invalid-options') throw error;
-    return report(reading, withoutCode(errorText(error)));
+    return report(context, withoutCode(errorText(error)));
   }
 }

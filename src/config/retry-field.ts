@@ -14,7 +14,7 @@ export interface RetryDefaults {
   readonly attemptsMax?: number;
 }
 
-type Pause = Field<number | Duration, number, 'defaulted'>;
+type DelayField = Field<number | Duration, number, 'defaulted'>;
 
 /** The standard field for a retry policy: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
 export function retry({
@@ -23,7 +23,7 @@ export function retry({
   backoffMax,
   attemptsMax = 1_000_000,
 }: RetryDefaults): Group<
-  { attempts: Field<number, number, 'defaulted'>; backoffMs: Pause; backoffMaxMs: Pause },
+  { attempts: Field<number, number, 'defaulted'>; backoffMs: DelayField; backoffMaxMs: DelayField },
   'defaulted'
 > {
   const shape = {

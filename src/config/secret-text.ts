@@ -13,21 +13,21 @@ export type LateSecret = readonly SecretPart[];
  * secret, and for an unclosed `${NAME` at the end.
  */
 export function splitSecret(text: string): LateSecret {
-  return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((piece, index): SecretPart[] => {
-    if (index % 2 === 0) return piece === '' ? [] : [piece];
-    if (piece === '$${') return ['${'];
+  return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((token, index): SecretPart[] => {
+    if (index % 2 === 0) return token === '' ? [] : [token];
+    if (token === '$${') return ['${'];
     // Without a closing brace, the match is the rest of the string. Requiring the brace would search from each `${`,
     // which takes quadratic time.
-    if (!piece.endsWith('}')) {
-      if (!unclosed.test(piece)) return [piece.replaceAll('$${', '${')];
+    if (!token.endsWith('}')) {
+      if (!unclosed.test(token)) return [token.replaceAll('$${', '${')];
       // The name may be the end of a password, so the error does not show it.
       throw new Error('close the placeholder, as in ${NAME}; if ${ is part of the secret, write $${');
     }
-    const name = piece.slice(2, -1);
+    const name = token.slice(2, -1);
     if (variableName.test(name)) return [{ source: 'env', name }];
     const [, first] = /^\s*([A-Z_][A-Z\d_]*)[\s:?-]/.exec(name) ?? [];
-    const todo = `write a variable as \${${first ?? 'NAME'}}, with nothing else in the braces`;
-    throw new Error(`${todo}; if \${ is part of the secret, write $\${`);
+    const advice = `write a variable as \${${first ?? 'NAME'}}, with nothing else in the braces`;
+    throw new Error(`${advice}; if \${ is part of the secret, write $\${`);
   });
 }
 
@@ -61,6 +61,6 @@ export function checkVariablePrefix(name: string, prefix: string): void {
 
 /** Returns the current value of a secret. */
 export async function resolveSecret(secret: LateSecret, read: ReadSecret): Promise<string> {
-  const pieces = secret.map(async (part) => (typeof part === 'string' ? part : read(part.source, part.name)));
-  return (await Promise.all(pieces)).join('');
+  const values = secret.map(async (part) => (typeof part === 'string' ? part : read(part.source, part.name)));
+  return (await Promise.all(values)).join('');
 }

@@ -51,12 +51,12 @@ export function readSetting(
 ): { readonly value: unknown; readonly from: string } | undefined {
   const [flag = ''] = field.traits.flag?.split(' ') ?? [];
   const { variable = '' } = field.traits;
-  const ofFlag = flags[toCamelCase(flag.slice(2))];
-  const given = ofFlag ?? readVariable(env, variable);
+  const flagValue = flags[toCamelCase(flag.slice(2))];
+  const given = flagValue ?? readVariable(env, variable);
   if (given === undefined) return undefined;
-  const from = ofFlag === undefined ? variable : flag;
+  const from = flagValue === undefined ? variable : flag;
   const form = formOf(field);
-  const value = isRepeated(field) ? toItems(form, [given].flat().map(String), ofFlag === undefined, from) : given;
+  const value = isRepeated(field) ? toItems(form, [given].flat().map(String), flagValue === undefined, from) : given;
   const paths = form.kind === 'path' && form.takesPem ? { toPath: toPemPath } : {};
   return { from, value: read(field, value, { from: 'text', path: [from], withoutDefaults: true, ...paths }) };
 }
@@ -65,9 +65,9 @@ export function readSetting(
  * Splits the values of a flag or variable into list items or map entries. A variable is always split at commas, and a
  * flag only if a comma cannot be part of an item.
  */
-function toItems(form: Form, texts: readonly string[], isVariable: boolean, from: string): unknown {
+function toItems(form: Form, values: readonly string[], isVariable: boolean, from: string): unknown {
   const hasCommas = isVariable || (form.kind === 'list' && formOf(form.item).kind !== 'path');
-  const items = hasCommas ? texts.flatMap(splitList) : texts;
+  const items = hasCommas ? values.flatMap(splitList) : values;
   if (form.kind !== 'map') return items;
   return Object.fromEntries(
     items.map((text, index) => {
@@ -92,7 +92,7 @@ export function readVariable(env: Variables, variable: string): string | undefin
  * can set.
  */
 export function toFileShape(shape: Shape): Shape {
-  const long = loosen(shape);
+  const long = makeSettingsOptional(shape);
   const short = findSettings(shape).flatMap((setting): [string, Field][] => {
     const { path, field } = setting;
     const key = findShortKey(setting);
@@ -115,11 +115,14 @@ export function findShortKey({ path, field }: Setting): string | undefined {
   return key === path[0] ? undefined : key;
 }
 
-function loosen(shape: Shape): Shape {
+function makeSettingsOptional(shape: Shape): Shape {
   const entries = Object.entries(shape).map(([name, field]): [string, Field] => {
     const { form, traits } = field;
     if ((traits.flag ?? traits.variable) !== undefined) return [name, toOptional(field)];
-    return [name, form.kind === 'group' ? { form: { kind: 'group', shape: loosen(form.shape) }, traits } : field];
+    return [
+      name,
+      form.kind === 'group' ? { form: { kind: 'group', shape: makeSettingsOptional(form.shape) }, traits } : field,
+    ];
   });
   return Object.fromEntries(entries);
 }

@@ -8,19 +8,19 @@ export function findSpelling(given: string, known: readonly string[]): string | 
 }
 
 /** Reads a field of an object, in any spelling of its name. */
-export function readSpelt(fields: unknown, name: string): unknown {
+export function readAnySpelling(fields: unknown, name: string): unknown {
   return readField(fields, findSpelling(name, Object.keys(fields ?? {})) ?? name);
 }
 
 /** Quotes an unknown name for an error message, and adds "did you mean …?" if a known name is similar. */
 export function suggestName(given: string, known: readonly string[]): string {
   const shown = given.slice(0, 80);
-  const meant = findMeant(shown, known);
-  return `${JSON.stringify(shown)}${meant === undefined ? '' : `; did you mean ${meant}?`}`;
+  const similar = findSimilarName(shown, known);
+  return `${JSON.stringify(shown)}${similar === undefined ? '' : `; did you mean ${similar}?`}`;
 }
 
 /** The known name that a person probably meant. */
-export function findMeant(given: string, known: readonly string[]): string | undefined {
+export function findSimilarName(given: string, known: readonly string[]): string | undefined {
   const simple = simplify(given);
   return findSpelling(given, known) ?? known.find((name) => isTypo(simple, simplify(name)));
 }

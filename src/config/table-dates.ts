@@ -22,7 +22,7 @@ const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
  * shows that a spreadsheet has rewritten them.
  */
 const titleForms: Partial<Record<DateOrder, RegExp>> = { dmy: /\bdd?[-/.]mm?[-/.]yy/i, mdy: /\bmm?[-/.]dd?[-/.]yy/i };
-const clockForm =
+const timeOfDayPattern =
   /^(\d\d?)(:\d\d(?::\d\d(?:[.,]\d{1,9})?)?)\s?(?:([ap])\.?m\.?)?\s?((?:[a-z]{1,4})?(?:[+-][\d:]{1,5})?)$/i;
 /**
  * A span of years that suggests the wrong order. Reading `dmy` dates with two-digit years as `ymd` takes the days for
@@ -37,8 +37,8 @@ export function isDateCell(text: string): boolean {
 }
 
 /** Converts a time of day such as `1:05 PM` to `13:05`, followed by its UTC offset if it has one. */
-export function findClock(text: string): string | undefined {
-  const [, hour, rest = '', half, zone = ''] = clockForm.exec(text) ?? [];
+export function findTimeOfDay(text: string): string | undefined {
+  const [, hour, rest = '', half, zone = ''] = timeOfDayPattern.exec(text) ?? [];
   if (hour === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
   const hours = half === undefined ? hour : String((Number(hour) % 12) + (/p/i.test(half) ? 12 : 0));
   const offset = zone.replace(/^(?:UTC|GMT)$/i, 'Z').replace(/^(?:UTC|GMT)/i, '');
@@ -54,7 +54,7 @@ export class DateColumn {
   readonly #fitting = new Map(orders.map((order) => [order, { first: Infinity, last: -Infinity }]));
   readonly #given: DateOrder | undefined;
   /** The order that the column title names, until a date contradicts it. */
-  #titled: DateOrder | undefined;
+  #titleOrder: DateOrder | undefined;
   #example: string | undefined;
   /**
    * True while every date, read as `ymd`, is the first or last day of a month. Monthly data can legitimately span many
@@ -63,14 +63,14 @@ export class DateColumn {
   #isMonthly = true;
 
   constructor(given?: DateOrder, title = '') {
-    this.#titled = orders.find((order) => titleForms[order]?.test(title) === true);
+    this.#titleOrder = orders.find((order) => titleForms[order]?.test(title) === true);
     this.#given = given;
   }
 
   /** The orders that are still possible. Empty if the dates contradict each other. */
   get orders(): readonly DateOrder[] {
     if (this.#given !== undefined) return [this.#given];
-    if (this.#titled !== undefined && this.#example !== undefined) return [this.#titled];
+    if (this.#titleOrder !== undefined && this.#example !== undefined) return [this.#titleOrder];
     const fitting = [...this.#fitting.keys()];
     const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
     // A long span rules out only the rare order, `ymd`: 31/12/14 to 31/12/25 are unlikely to be twelve days of 2031.
@@ -88,7 +88,7 @@ export class DateColumn {
     const valid = orders.filter((order) => meanings[order] !== undefined);
     if (valid.length === 0) return;
     if (findOnly(meanings, valid) === undefined) this.#example ??= text;
-    this.#titled = valid.find((order) => order === this.#titled);
+    this.#titleOrder = valid.find((order) => order === this.#titleOrder);
     this.#isMonthly &&= isMonthBoundary(meanings.ymd);
     const possible = hasDots(text) && valid.includes('dmy') ? ['dmy'] : valid;
     for (const [order, years] of this.#fitting) {
@@ -158,6 +158,6 @@ function joinDate(year: string, month: string, day: string, rest: string): strin
   const fullYear = year.padStart(4, Number(year) < 70 ? '20' : '19');
   const date = `${fullYear}-${String(number).padStart(2, '0')}-${day.padStart(2, '0')}`;
   if (rest === '') return date;
-  const clock = findClock(/^(?:T|_| - |,?\s+)(.*)$/i.exec(rest)?.[1] ?? '');
+  const clock = findTimeOfDay(/^(?:T|_| - |,?\s+)(.*)$/i.exec(rest)?.[1] ?? '');
   return clock && `${date}T${clock}`;
 }

@@ -25,7 +25,7 @@ const forms = {
  * The default decimal separator for each CSV delimiter. Spreadsheets separate cells with semicolons where the comma is
  * the decimal separator.
  */
-const usualSigns: Readonly<Record<string, DecimalSign>> = { ',': '.', ';': ',' };
+const defaultSeparators: Readonly<Record<string, DecimalSign>> = { ',': '.', ';': ',' };
 const numberLengthMax = 400;
 /** Maximum number of columns with their own tally. Further columns use the tally of the whole table. */
 const columnsMax = 100_000;
@@ -39,8 +39,8 @@ export class TableNumbers {
    * Evidence per column. `shown` counts the cells that allow only one decimal separator. `open` counts ambiguous cells
    * such as `1.250`, by the separator in them.
    */
-  readonly #ofColumn = new Map<string, { readonly shown: Tally; readonly open: Tally }>();
-  readonly #ofTable: Tally = new Map();
+  readonly #columnTallies = new Map<string, { readonly shown: Tally; readonly open: Tally }>();
+  readonly #tableTally: Tally = new Map();
 
   constructor(hints: NumberHints) {
     this.#hints = hints;
@@ -48,7 +48,7 @@ export class TableNumbers {
 
   /** True if any number unambiguously has a decimal comma. */
   get hasComma(): boolean {
-    return this.#ofTable.has(',');
+    return this.#tableTally.has(',');
   }
 
   /** Adds a cell to the evidence, and returns whether it is a number. */
@@ -57,14 +57,14 @@ export class TableNumbers {
     const text = normalize(cell);
     const [sign, other] = this.#findSigns(text);
     if (sign === undefined) return false;
-    if (!this.#ofColumn.has(column) && this.#ofColumn.size < columnsMax) {
-      this.#ofColumn.set(column, { shown: new Map(), open: new Map() });
+    if (!this.#columnTallies.has(column) && this.#columnTallies.size < columnsMax) {
+      this.#columnTallies.set(column, { shown: new Map(), open: new Map() });
     }
-    const own = this.#ofColumn.get(column);
+    const own = this.#columnTallies.get(column);
     if (other === undefined) {
       // A number such as 1.200,5 proves that thousands are grouped.
       const weight = text.includes(toOther(sign)) ? Infinity : 1;
-      for (const tally of [this.#ofTable, own?.shown]) count(tally, sign, weight);
+      for (const tally of [this.#tableTally, own?.shown]) count(tally, sign, weight);
     } else if (/[.,]/.test(text)) count(own?.open, text.includes('.') ? '.' : ',', 1);
     return true;
   }
@@ -93,16 +93,16 @@ export class TableNumbers {
 
   #choose(column: string, text: string): DecimalSign | undefined {
     if (!/[.,]/.test(text)) return '.';
-    const usual = usualSigns[this.#hints.delimiter ?? ''];
-    const own = this.#ofColumn.get(column);
-    const shown = own !== undefined && own.shown.size > 0 ? own.shown : this.#ofTable;
+    const defaultSeparator = defaultSeparators[this.#hints.delimiter ?? ''];
+    const own = this.#columnTallies.get(column);
+    const shown = own !== undefined && own.shown.size > 0 ? own.shown : this.#tableTally;
     const [sign, other] = shown.keys();
-    if (sign === undefined) return [usual ?? '.'].find((one) => text.includes(one));
+    if (sign === undefined) return [defaultSeparator ?? '.'].find((one) => text.includes(one));
     if (other !== undefined) return undefined;
     if (text.includes(sign)) return sign;
     // Another column may hold versions such as 1.2. So if the delimiter disagrees, evidence from other columns must not
     // make a number a thousand times larger.
-    if (shown === this.#ofTable && usual === toOther(sign)) return undefined;
+    if (shown === this.#tableTally && defaultSeparator === toOther(sign)) return undefined;
     return isStray(sign, shown, own?.open) ? undefined : sign;
   }
 }

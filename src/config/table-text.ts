@@ -14,7 +14,7 @@ const characterBytesMax = 4;
  * Matches the result of decoding another script, or UTF-8, as Windows-1252. Western words have at most two non-ASCII
  * letters in a row.
  */
-const foreign = /[^\0-\x7f]{3}|[ÂÃ][^\0-\x7f]/;
+const mojibake = /[^\0-\x7f]{3}|[ÂÃ][^\0-\x7f]/;
 
 /** Throws `invalid-value` for the first cell of a row that has `badCellMark`. */
 export function checkCells(cells: readonly string[]): void {
@@ -52,7 +52,7 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
           .split('\uFFFD')[0] ?? '',
       );
     }
-    const at = decoder?.encoding === 'windows-1252' ? (tail + text).search(foreign) : -1;
+    const at = decoder?.encoding === 'windows-1252' ? (tail + text).search(mojibake) : -1;
     if (at >= 0) refuse((tail + text).slice(tail.length, at));
     tail = (tail + text).slice(-2);
     lines += text.split('\n').length - 1;

@@ -21,7 +21,7 @@ export function decodeTextFile(bytes: Uint8Array): FileText {
   const rest = bytes.subarray(mark.length);
   const text = tryDecode(encoding, rest);
   if (text !== undefined) return { kind: 'text', text };
-  if (encoding === 'utf-8') return locateFault(rest);
+  if (encoding === 'utf-8') return locateInvalidByte(rest);
   return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'a damaged file in UTF-16' };
 }
 
@@ -77,7 +77,7 @@ function tryDecode(encoding: Encoding, bytes: Uint8Array): string | undefined {
 }
 
 /** Finds the first byte that is not valid UTF-8, by decoding the lines again one at a time. */
-function locateFault(bytes: Uint8Array): FileText {
+function locateInvalidByte(bytes: Uint8Array): FileText {
   let line = 1;
   let start = 0;
   let end = bytes.indexOf(lineEnd);

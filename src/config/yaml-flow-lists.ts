@@ -17,8 +17,8 @@ export class FlowLists {
       let index = this.#seen.get(token) ?? 0;
       for (; index < items.length - 1; index += 1) {
         const item = items[index];
-        const settled = item && toValueItem(item);
-        if (settled !== undefined) items[index] = settled;
+        const converted = item && toValueItem(item);
+        if (converted !== undefined) items[index] = converted;
       }
       this.#seen.set(token, index);
     }
@@ -31,12 +31,12 @@ export class FlowLists {
  */
 function toValueItem({ start, key, sep, value }: CST.CollectionItem): CST.CollectionItem | undefined {
   if (key === undefined || key === null || sep === undefined || value !== undefined || !hasEnd(key)) return undefined;
-  if (start.some(isSignOfPair) || sep.some(isSignOfPair)) return undefined;
+  if (start.some(isPairIndicator) || sep.some(isPairIndicator)) return undefined;
   key.end = key.end === undefined ? sep : key.end.concat(sep);
   return { start, value: key };
 }
 
-function isSignOfPair({ type }: CST.SourceToken): boolean {
+function isPairIndicator({ type }: CST.SourceToken): boolean {
   return type === 'explicit-key-ind' || type === 'map-value-ind';
 }
 

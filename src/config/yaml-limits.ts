@@ -46,17 +46,17 @@ export function* parseWithin(
   const stackMax = limits === undefined ? Infinity : depthMax + 2;
   const isFull = countSteps(stepsPerSlice);
   let [start, tokens, marks] = [0, 0, 0];
-  let isText = false;
+  let isScalarText = false;
   const lists = new FlowLists();
   for (const token of new Lexer().lex(text)) {
     const { offset } = parser;
-    tokens += weigh(token, isText);
-    if (!isText && isMark(token)) marks += 1;
+    tokens += weigh(token, isScalarText);
+    if (!isScalarText && isAliasOrTag(token)) marks += 1;
     if (offset + token.length - start > lengthMax) refuse(offset, `${lengthMax} characters`);
     if (tokens > tokensMax) refuse(offset, `${tokensMax} tokens (names, values, signs and line ends)`);
     if (marks > marksMax) refuse(offset, `${marksMax} aliases and tags`);
     if (parser.stack.length > stackMax) refuse(offset, `${depthMax} levels`);
-    isText = !isText && token === textMark;
+    isScalarText = !isScalarText && token === scalarMark;
     for (const done of parser.next(token)) {
       if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
       yield done;
@@ -70,20 +70,20 @@ export function* parseWithin(
 
 const noLimits: YamlLimits = { tokensMax: Infinity, lengthMax: Infinity, marksMax: Infinity };
 
-function isMark(token: string): boolean {
+function isAliasOrTag(token: string): boolean {
   return token.startsWith('*') || token.startsWith('!');
 }
 
 /** The control token that the lexer emits before each unquoted scalar. */
-const textMark = '\u001F';
+const scalarMark = '\u001F';
 
 /**
  * Returns the cost of a token. A long scalar is one token for the lexer, but each of its lines and escapes costs as
  * much as a token.
  */
-function weigh(token: string, isText: boolean): number {
-  if (!isText && (token === textMark || token.startsWith(' '))) return 0;
-  const sign = !isText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
+function weigh(token: string, isScalarText: boolean): number {
+  if (!isScalarText && (token === scalarMark || token.startsWith(' '))) return 0;
+  const sign = !isScalarText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
   let weight = 1;
   if (token.length > 1) while (sign.test(token)) weight += 1;
   return weight;

@@ -17,15 +17,15 @@ type Item = CST.CollectionItem;
 type ComposerOptions = ConstructorParameters<typeof Composer>[0];
 
 /** Number of names, values and comments per chunk. Composing them takes a few milliseconds. */
-const pieceWeight = 2000;
+const chunkWeight = 2000;
 /** Characters per chunk of a double-quoted string, which the composer reads slowly, one character at a time. */
-const textPieceLength = 32_768;
+const stringChunkLength = 32_768;
 /** Limit on the commas, anchors and tags before the key or value of an item. A valid item has fewer. */
-const signsMax = 8;
+const indicatorsMax = 8;
 /** Limit on collected errors. Nobody reads more, and each one holds a stack trace. */
 const errorsMax = 1000;
 /** Tags of collections that cannot be split, because the composer rebuilds their items and must see all of them. */
-const wholeTags = /^tag:yaml\.org,2002:(?:set|omap|pairs)$/;
+const unsplittableTags = /^tag:yaml\.org,2002:(?:set|omap|pairs)$/;
 
 /**
  * Composes one large YAML document incrementally. The composer of the `yaml` library turns a syntax tree into nodes in
@@ -36,7 +36,7 @@ const wholeTags = /^tag:yaml\.org,2002:(?:set|omap|pairs)$/;
  * a dummy of the same length. `graft` replaces the placeholders with the real nodes, and adds the errors that `cut` has
  * found. The result differs from that of the composer alone only in where comments are attached.
  */
-export class YamlPieces {
+export class ChunkedComposer {
   readonly #composer: Composer;
   readonly #options: ComposerOptions;
   readonly #onWhole: (offset: number) => void;
@@ -46,7 +46,7 @@ export class YamlPieces {
    */
   readonly #cut = new Map<string, readonly unknown[]>();
   /** The decoded long strings that were cut out, by offset. */
-  readonly #texts = new Map<number, string>();
+  readonly #longStrings = new Map<number, string>();
   readonly #errors: YAMLError[] = [];
   readonly #warnings: YAMLError[] = [];
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
@@ -68,7 +68,7 @@ export class YamlPieces {
 
   /** Puts the nodes and strings that were cut out back into the composed tree. */
   graft(tree: Document.Parsed): void {
-    if (this.#cut.size + this.#texts.size > 0) this.#graftIn(tree.contents);
+    if (this.#cut.size + this.#longStrings.size > 0) this.#graftIn(tree.contents);
     if (this.#errors.length > 0) tree.errors = [...this.#errors, ...tree.errors].toSorted(byOffset);
     if (this.#warnings.length > 0) tree.warnings = [...this.#warnings, ...tree.warnings].toSorted(byOffset);
   }
@@ -76,7 +76,7 @@ export class YamlPieces {
   *#cutPart(token: Collection | CST.FlowScalar, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
     if ('items' in token) return yield* this.#cutIn(token, marks, mayCut);
     // Leave a tagged string to the composer, because the tag determines its meaning.
-    if (!marks.some(({ type }) => type === 'tag')) yield* this.#cutText(token);
+    if (!marks.some(({ type }) => type === 'tag')) yield* this.#cutString(token);
     return 0;
   }
 
@@ -84,7 +84,7 @@ export class YamlPieces {
    * Decodes a long double-quoted string in chunks, and replaces it with a single-quoted dummy of the same length, which
    * is fast to read.
    */
-  *#cutText(token: CST.FlowScalar): Sliced<void> {
+  *#cutString(token: CST.FlowScalar): Sliced<void> {
     const { source, offset, indent } = token;
     const parts: string[] = [];
     // A chunk must end neither inside an escape nor in white space, which may be folded.
@@ -93,10 +93,10 @@ export class YamlPieces {
       if (this.#errors.length < errorsMax) this.#errors.push(new YAMLParseError([at, at + 1], code, message));
     };
     for (let start = 1; start < source.length;) {
-      ending.lastIndex = start + textPieceLength;
+      ending.lastIndex = start + stringChunkLength;
       const end = ending.test(source) ? ending.lastIndex : source.length;
-      const piece = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
-      const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: piece } as const;
+      const chunk = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
+      const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: chunk } as const;
       const { value } = CST.resolveAsScalar(part, true, onError);
       // The composer returns a rope of single characters, which takes 32 bytes for each. Splitting and joining flattens
       // it.
@@ -104,7 +104,7 @@ export class YamlPieces {
       start = end;
       yield;
     }
-    this.#texts.set(offset, parts.join(''));
+    this.#longStrings.set(offset, parts.join(''));
     Object.assign(token, { type: 'single-quoted-scalar', source: `'${'x'.repeat(source.length - 2)}'` });
   }
 
@@ -120,16 +120,16 @@ export class YamlPieces {
     let [from, weight, end] = [0, 0, token.offset];
     for (const [index, item] of items.entries()) {
       const { start, key, value } = item;
-      if (weigh(item) > signsMax) dropSurplusSigns(item);
+      if (weigh(item) > indicatorsMax) dropExcessIndicators(item);
       weight += weigh(item);
       if (isLarge(key)) weight += yield* this.#cutPart(key, start, isCut);
       if (isLarge(value)) weight += yield* this.#cutPart(value, marksOfValue(item), isCut);
-      if (weight < pieceWeight || !isCut || isTrailer(items, index)) continue;
+      if (weight < chunkWeight || !isCut || isTrailer(items, index)) continue;
       nodes.push(...this.#compose(token, items.slice(from, index + 1), from === 0 ? undefined : end));
       [from, weight, end] = [index + 1, 0, endOf(nodes.at(-1)) ?? end];
       yield;
     }
-    if (isWhole && weight > 5 * pieceWeight) this.#onWhole(token.offset);
+    if (isWhole && weight > 5 * chunkWeight) this.#onWhole(token.offset);
     if (from === 0) return weight;
     Object.assign(token, { items: [emptyItem(token, end), ...items.slice(from)] });
     this.#cut.set(`${token.offset} ${end}`, nodes);
@@ -142,16 +142,16 @@ export class YamlPieces {
    */
   #compose(token: Collection, items: readonly Item[], end: number | undefined): readonly unknown[] {
     const { offset, indent } = token;
-    const piece = { ...token };
+    const chunk = { ...token };
     const all = end === undefined ? [...items] : [emptyItem(token, end), ...items];
-    if (piece.type === 'flow-collection') {
-      const isMap = piece.start.source === '{';
+    if (chunk.type === 'flow-collection') {
+      const isMap = chunk.start.source === '{';
       all.push({ ...emptyItem(token, offset), start: [{ type: 'comma', offset, indent, source: ',' }] });
-      piece.end = [{ type: isMap ? 'flow-map-end' : 'flow-seq-end', offset, indent, source: isMap ? '}' : ']' }];
+      chunk.end = [{ type: isMap ? 'flow-map-end' : 'flow-seq-end', offset, indent, source: isMap ? '}' : ']' }];
     }
-    const made = this.#toNodes(Object.assign(piece, { items: all }));
-    const nodes = made.slice(end === undefined ? 0 : 1, piece.type === 'flow-collection' ? -1 : undefined);
-    if (this.#cut.size + this.#texts.size > 0) for (const node of nodes) this.#graftIn(node);
+    const made = this.#toNodes(Object.assign(chunk, { items: all }));
+    const nodes = made.slice(end === undefined ? 0 : 1, chunk.type === 'flow-collection' ? -1 : undefined);
+    if (this.#cut.size + this.#longStrings.size > 0) for (const node of nodes) this.#graftIn(node);
     return nodes;
   }
 
@@ -167,7 +167,8 @@ export class YamlPieces {
   }
 
   #graftIn(node: unknown): void {
-    const text = isScalar(node) && node.type === 'QUOTE_SINGLE' ? this.#texts.get(node.range?.[0] ?? -1) : undefined;
+    const text =
+      isScalar(node) && node.type === 'QUOTE_SINGLE' ? this.#longStrings.get(node.range?.[0] ?? -1) : undefined;
     if (isScalar(node) && text !== undefined) Object.assign(node, { type: 'QUOTE_DOUBLE', value: text, source: text });
     else this.#graftItems(node);
   }
@@ -185,7 +186,7 @@ export class YamlPieces {
 
   #isWholeTag(source: string): boolean {
     // Ignore an invalid tag here: the composer reports it.
-    return wholeTags.test(this.#findDirectives().tagName(source, () => undefined) ?? '');
+    return unsplittableTags.test(this.#findDirectives().tagName(source, () => undefined) ?? '');
   }
 
   #findDirectives(): ReturnType<Composer['streamInfo']>['directives'] {
@@ -201,14 +202,16 @@ function weigh({ start, sep = [] }: Item): number {
  * Drops excess indicators from an item. Each would cause its own error, and a single item cannot be split. The first
  * few still show that the item is invalid.
  */
-function dropSurplusSigns(item: Item): void {
+function dropExcessIndicators(item: Item): void {
   item.start = shorten(item.start);
   if (item.sep !== undefined) item.sep = shorten(item.sep);
 }
 
 function shorten(tokens: readonly CST.SourceToken[]): CST.SourceToken[] {
-  let signs = 0;
-  return tokens.filter(({ type }) => ['space', 'newline', 'comment'].includes(type) || (signs += 1) <= signsMax);
+  let indicators = 0;
+  return tokens.filter(
+    ({ type }) => ['space', 'newline', 'comment'].includes(type) || (indicators += 1) <= indicatorsMax,
+  );
 }
 
 function marksOfValue({ start, sep = start }: Item): readonly CST.SourceToken[] {
@@ -223,7 +226,7 @@ function isTrailer(items: readonly Item[], index: number): boolean {
 
 /** Whether a token may take long to compose: any collection, or a long double-quoted string. */
 function isLarge(token: CST.Token | null | undefined): token is Collection | CST.FlowScalar {
-  if (token?.type === 'double-quoted-scalar') return token.source.length > textPieceLength;
+  if (token?.type === 'double-quoted-scalar') return token.source.length > stringChunkLength;
   return token?.type === 'block-map' || token?.type === 'block-seq' || token?.type === 'flow-collection';
 }
 

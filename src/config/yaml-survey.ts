@@ -39,13 +39,13 @@ const repeatedKeysMax = 1000;
 export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   const [values, files, lost, repeated]: [Scalar[], Scalar[], number[], number[]] = [[], [], [], []];
   const anchors = new Map<string, Target>();
-  const around = new Set<Target>();
+  const ancestors = new Set<Target>();
   const isFull = countSteps(nodesPerSlice);
-  const seeLeaf = (node: unknown, isKey: boolean): void => {
+  const visitLeaf = (node: unknown, isKey: boolean): void => {
     if (isAlias(node)) {
       const target = anchors.get(node.source);
-      if (target === undefined || around.has(target)) lost.push(startOf(node));
-      tie(node, target);
+      if (target === undefined || ancestors.has(target)) lost.push(startOf(node));
+      bindAlias(node, target);
     } else if (isScalar(node)) {
       const { type, source, tag, anchor } = node;
       if (anchor !== undefined) anchors.set(anchor, node);
@@ -56,22 +56,22 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   };
   function* walk(node: YAMLMap | YAMLSeq): Sliced<void> {
     if (node.anchor !== undefined) anchors.set(node.anchor, node);
-    around.add(node);
+    ancestors.add(node);
     const keys = isMap(node) ? new Set<unknown>() : undefined;
     for (const item of node.items) {
       const [key, value] = isPair(item) ? [item.key, item.value] : [undefined, item];
       if (isScalar(key) && keys?.has(key.value) === true) repeated.push(startOf(key));
       if (isScalar(key)) keys?.add(key.value);
       if (isCollection(key)) yield* walk(key);
-      else seeLeaf(key, true);
+      else visitLeaf(key, true);
       if (isCollection(value)) yield* walk(value);
-      else seeLeaf(value, false);
+      else visitLeaf(value, false);
       if (isFull()) yield;
     }
-    around.delete(node);
+    ancestors.delete(node);
   }
   if (isCollection(tree.contents)) yield* walk(tree.contents);
-  else seeLeaf(tree.contents, false);
+  else visitLeaf(tree.contents, false);
   for (const offset of repeated.slice(0, repeatedKeysMax)) {
     tree.errors.push(new YAMLParseError([offset, offset + 1], 'DUPLICATE_KEY', 'Map keys must be unique'));
   }
@@ -83,7 +83,7 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
  * Makes an alias resolve to `target` without a search. With a context it still calls the library's method, which also
  * counts the uses of the anchor.
  */
-function tie(alias: Alias, target: Target | undefined): void {
+function bindAlias(alias: Alias, target: Target | undefined): void {
   const aliasResolveCache = target === undefined ? [] : [target];
   alias.resolve = (tree, context) =>
     context === undefined ? target : Alias.prototype.resolve.call(alias, tree, { ...context, aliasResolveCache });

@@ -15,7 +15,7 @@ export function repairYaml(text: string): string {
 export const nanomqBlock: RegExp = /^[ \t]*bridges(?:\.mqtt\b[^:\n]*|[ \t=]*)\{/m;
 
 /** Finds common causes of invalid YAML. The parser reports only their consequences, often on another line. */
-export function findYamlHabit(text: string):
+export function findCommonYamlMistake(text: string):
   | {
       readonly place: { readonly line: number; readonly column: number };
       readonly expected: string;

@@ -66,14 +66,14 @@ class Conversion {
   *convert(node: unknown): Sliced<unknown> {
     if (this.#isFull()) yield;
     if (node === null) return null;
-    if (isScalar(node)) return this.#note(node, this.#read(node));
+    if (isScalar(node)) return this.#recordAnchor(node, this.#read(node));
     if (isAlias(node)) return this.#anchors.get(yield* this.#use(node))?.value;
     if (isPair(node)) return yield* this.#fill({}, [node]);
-    if (isPlainMap(node)) return yield* this.#fill(this.#note(node, {}), node.items);
+    if (isPlainMap(node)) return yield* this.#fill(this.#recordAnchor(node, {}), node.items);
     if (isMap(node) && node.tag === setTag) return yield* this.#toSet(node);
     if (!isSeq(node)) throw new NotPlain();
     if (node.constructor !== YAMLSeq) return yield* this.#toOrderedMap(node);
-    const list = this.#note<unknown[]>(node, []);
+    const list = this.#recordAnchor<unknown[]>(node, []);
     for (const item of node.items) list.push(yield* this.convert(item));
     return list;
   }
@@ -82,7 +82,7 @@ class Conversion {
    * Records the value of a node that has an anchor. This happens before its children are converted, because they may
    * refer to it.
    */
-  #note<Value>(node: Node, value: Value): Value {
+  #recordAnchor<Value>(node: Node, value: Value): Value {
     if ('anchor' in node && Boolean(node.anchor)) this.#anchors.set(node, { value, uses: 1, weight: 0 });
     return value;
   }
@@ -109,11 +109,11 @@ class Conversion {
       return anchor === undefined ? 0 : anchor.uses * anchor.weight;
     }
     if (!isCollection(node) && !isPair(node)) return 1;
-    let most = 0;
+    let max = 0;
     for (const part of isPair(node) ? [node.key, node.value] : node.items) {
-      most = Math.max(most, yield* this.#weigh(part));
+      max = Math.max(max, yield* this.#weigh(part));
     }
-    return most;
+    return max;
   }
 
   *#fill<Target extends Fields>(fields: Target, pairs: readonly Pair[]): Sliced<Target> {
@@ -123,7 +123,7 @@ class Conversion {
         for (const one of isSeq(source) ? source.items : [source]) yield* this.#merge(fields, one);
         continue;
       }
-      const name = isScalar(key) ? this.#note(key, key.value) : yield* this.convert(key);
+      const name = isScalar(key) ? this.#recordAnchor(key, key.value) : yield* this.convert(key);
       if (typeof name === 'object' && name !== null) throw new NotPlain();
       setField(fields, name === null && !(fields instanceof Map) ? '' : name, yield* this.convert(value));
     }
@@ -147,20 +147,20 @@ class Conversion {
   }
 
   *#toSet(node: YAMLMap): Sliced<Set<unknown>> {
-    const set = this.#note(node, new Set());
+    const set = this.#recordAnchor(node, new Set());
     for (const { key } of node.items) {
       if (this.#isMerge(key)) throw new NotPlain();
-      set.add(isScalar(key) ? this.#note(key, key.value) : yield* this.convert(key));
+      set.add(isScalar(key) ? this.#recordAnchor(key, key.value) : yield* this.convert(key));
     }
     return set;
   }
 
   *#toOrderedMap(node: YAMLSeq): Sliced<Map<unknown, unknown>> {
     if (node.tag !== orderedTag) throw new NotPlain();
-    const map = this.#note(node, new Map<unknown, unknown>());
+    const map = this.#recordAnchor(node, new Map<unknown, unknown>());
     for (const item of node.items) {
       if (!isPair(item) || !isScalar(item.key) || map.has(item.key.value)) throw new NotPlain();
-      map.set(this.#note(item.key, item.key.value), yield* this.convert(item.value));
+      map.set(this.#recordAnchor(item.key, item.key.value), yield* this.convert(item.value));
     }
     return map;
   }

@@ -20,9 +20,9 @@ import { ClusterError, readField } from '../base/errors.js';
 import { finishNow, type Sliced, SliceQueue } from '../base/time/slices.js';
 import type { FieldPath } from './field.js';
 import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
-import { YamlPieces } from './yaml-pieces.js';
+import { ChunkedComposer } from './yaml-pieces.js';
 import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
-import { findYamlHabit, nanomqBlock, repairYaml } from './yaml-text.js';
+import { findCommonYamlMistake, nanomqBlock, repairYaml } from './yaml-text.js';
 import { notPlain, treeToValue } from './yaml-values.js';
 
 /** A position in a file. Lines and columns begin at 1. */
@@ -32,7 +32,7 @@ export interface Place {
 }
 
 /** An error with its position. */
-export interface PlacedFault extends Place {
+export interface LocatedError extends Place {
   readonly message: string;
 }
 
@@ -59,7 +59,10 @@ export interface YamlValues {
 const fileTag: ScalarTag = { tag: '!file', resolve: (name) => name };
 
 /** Parsed documents by their source text, cached while the callback of `withYaml` runs. */
-const held = new Map<string, { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }>();
+const parsedCache = new Map<
+  string,
+  { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }
+>();
 const queues = new WeakMap<Clock, { readonly queue: SliceQueue; readonly backlog: Backlog }>();
 const waitingLengthMax = 8_000_000;
 /** Maximum number of documents in a text. Each takes a few kilobytes, however short it is. */
@@ -69,7 +72,7 @@ const shortLengthMax = 4096;
 
 /** Parses the documents of a YAML or JSON text, one at a time. Throws `too-large` beyond the `limits`. */
 export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument> {
-  const known = (options.limits ?? options.schema) === undefined ? held.get(text) : undefined;
+  const known = (options.limits ?? options.schema) === undefined ? parsedCache.get(text) : undefined;
   if (known !== undefined && known.merge === options.merge) yield* known.documents;
   else for (const step of parse(text, options, false)) if (step !== undefined) yield step;
 }
@@ -105,11 +108,11 @@ export async function withYaml<Result>(
   const entry = { documents: [] as readonly YamlDocument[], merge: options.merge };
   try {
     entry.documents = isShort ? finishNow(work) : await line.queue.run(work);
-    held.set(text, entry);
+    parsedCache.set(text, entry);
     return await use();
   } finally {
     release?.();
-    if (held.get(text) === entry) held.delete(text);
+    if (parsedCache.get(text) === entry) parsedCache.delete(text);
   }
 }
 
@@ -124,11 +127,11 @@ function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocumen
   return documents;
 }
 
-/** The only place that calls the YAML parser. With `cuts`, large collections are composed in chunks. */
+/** The only place that calls the YAML parser. With `isChunked`, large collections are composed in chunks. */
 function* parse(
   given: string,
   { limits, file = 'text', ...options }: YamlOptions,
-  cuts: boolean,
+  isChunked: boolean,
 ): Generator<YamlDocument | undefined> {
   const text = repairYaml(given);
   const lines = new LineCounter();
@@ -146,7 +149,7 @@ function* parse(
     if (limits !== undefined) refuse(offset, 'some thousand items in a !!set, !!omap or !!pairs');
   };
   // A queue, because the composer emits a document only when it receives the next one.
-  const open: YamlPieces[] = [];
+  const open: ChunkedComposer[] = [];
   function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
     for (const tree of trees) {
       open.shift()?.graft(tree);
@@ -156,10 +159,10 @@ function* parse(
   }
   lines.addNewLine(0);
   for (const token of parseWithin(new Parser(lines.addNewLine), text, limits, refuse)) {
-    if (cuts && token?.type === 'document') {
-      const pieces = new YamlPieces(composer, settings, onWhole);
-      open.push(pieces);
-      yield* pieces.cut(token);
+    if (isChunked && token?.type === 'document') {
+      const chunked = new ChunkedComposer(composer, settings, onWhole);
+      open.push(chunked);
+      yield* chunked.cut(token);
     }
     if (token === undefined) yield;
     else yield* finish(composer.next(token));
@@ -192,18 +195,19 @@ export class YamlDocument {
    * Returns why the document is not valid YAML. The message never quotes the file. `allowsTags` accepts unknown tags,
    * for files that other programs also read.
    */
-  findError({ allowsTags = false } = {}): PlacedFault | undefined {
+  findError({ allowsTags = false } = {}): LocatedError | undefined {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
-    const fault = toFault(errors[0]) ?? toLostValue(this.#survey) ?? toFault(tag);
+    const problem = toOffsetError(errors[0]) ?? toLostValue(this.#survey) ?? toOffsetError(tag);
     // YAML reads HOCON without comments as one long string, and reports no error.
     const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
-    const habit = fault !== undefined || isHocon ? findYamlHabit(this.text) : undefined;
-    if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
-    if (fault === undefined) return undefined;
-    const isPlaceholder = this.text.startsWith('${', fault.offset - 1);
-    const message = isPlaceholder ? 'inside { } or [ ], a string with ${NAME} needs quotes' : fault.message;
-    return { ...this.placeAt(fault.offset), message };
+    const mistake = problem !== undefined || isHocon ? findCommonYamlMistake(this.text) : undefined;
+    if (mistake !== undefined)
+      return { ...mistake.place, message: `expected ${mistake.expected}, found ${mistake.found}` };
+    if (problem === undefined) return undefined;
+    const isPlaceholder = this.text.startsWith('${', problem.offset - 1);
+    const message = isPlaceholder ? 'inside { } or [ ], a string with ${NAME} needs quotes' : problem.message;
+    return { ...this.placeAt(problem.offset), message };
   }
 
   /** Returns the node that an alias refers to. */
@@ -276,16 +280,16 @@ export class YamlDocument {
    * Adds positions to the field errors in an error thrown by `read`. Returns `undefined` for any other error. `base` is
    * the path of the value that was read.
    */
-  locate(error: unknown, base: FieldPath = [], part?: 'name'): readonly PlacedFault[] | undefined {
+  locate(error: unknown, base: FieldPath = [], part?: 'name'): readonly LocatedError[] | undefined {
     const details = readField(error, 'details');
     if (!Array.isArray(details) || details.length === 0) return undefined;
-    const faults = details.flatMap((fault: unknown) => {
-      const path = readField(fault, 'path');
+    const errors = details.flatMap((problem: unknown) => {
+      const path = readField(problem, 'path');
       if (!Array.isArray(path)) return [];
-      const place = this.placeOf([...base, ...path], readField(fault, 'about') === 'name' ? 'name' : part);
-      return [{ ...place, message: String(readField(fault, 'message')) }];
+      const place = this.placeOf([...base, ...path], readField(problem, 'about') === 'name' ? 'name' : part);
+      return [{ ...place, message: String(readField(problem, 'message')) }];
     });
-    return faults.length === details.length ? faults : undefined;
+    return errors.length === details.length ? errors : undefined;
   }
 }
 
@@ -298,14 +302,14 @@ function findPart(whole: unknown, step: string | number): { readonly key?: unkno
   return (isMap(whole) ? whole.items.find(({ key }) => isScalar(key) && key.value === step) : undefined) ?? {};
 }
 
-interface Fault {
+interface OffsetError {
   readonly offset: number;
   readonly message: string;
 }
 
 const quotesHint = 'put a string in single quotes if it begins with a sign such as *, &, !, | or >';
 
-function toFault(error: YAMLError | undefined): Fault | undefined {
+function toOffsetError(error: YAMLError | undefined): OffsetError | undefined {
   if (error === undefined) return undefined;
   // These messages of the parser quote the value.
   const showsValue = ['UNEXPECTED_TOKEN', 'TAG_RESOLVE_FAILED', 'BAD_DQ_ESCAPE'].includes(error.code);
@@ -314,6 +318,6 @@ function toFault(error: YAMLError | undefined): Fault | undefined {
 }
 
 /** Reports a value that YAML took for an alias, an anchor or a tag. Otherwise a node could start without its key. */
-function toLostValue({ lostAt: offset }: YamlSurvey): Fault | undefined {
+function toLostValue({ lostAt: offset }: YamlSurvey): OffsetError | undefined {
   return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }

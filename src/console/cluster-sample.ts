@@ -4,7 +4,7 @@ import { withoutUndefined } from '../base/option-checks.js';
 import { endsInTime } from '../base/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
 import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.js';
-import { ask } from '../host/operations/ask-nodes.js';
+import { callWire } from '../host/operations/ask-nodes.js';
 import { nodeWires, type SummaryStats } from '../node/operations.js';
 import type { ConsoleNode } from './console-node.js';
 
@@ -129,7 +129,7 @@ export class ClusterSample {
     const isSmall = seen.size <= smallClusterMax;
     const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
-      const stats = await ask(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: answerMs });
+      const stats = await callWire(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: answerMs });
       question.result = {
         stats: {
           ...stats,

@@ -13,10 +13,10 @@ import type { InvokeOptions } from '../cluster/rpc/api.js';
 import { duration } from '../config/kinds.js';
 import type { AuditChange } from '../host/audit-log.js';
 import { readinessOf } from '../host/readiness.js';
-import { ask } from '../host/operations/ask-nodes.js';
+import { callWire } from '../host/operations/ask-nodes.js';
 import { findSubject } from '../host/operations/audit-rule.js';
 import { Live, toMessage } from '../host/operations/live.js';
-import { findNamedRight, type Operation } from '../host/operations/operation.js';
+import { findNamedPermission, type Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
 import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.js';
 import { Caller } from '../node/logins/caller.js';
@@ -278,7 +278,7 @@ export class ConsoleApp {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
         // Log common requests separately, so that producers cannot push the entries of administrators out of the audit
         // log.
-        const isCommon = right === undefined || findNamedRight(operation, caller) !== undefined;
+        const isCommon = right === undefined || findNamedPermission(operation, caller) !== undefined;
         const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
         if (audit.isPolled === true) this.#recordPoll(entry);
@@ -320,7 +320,7 @@ export class ConsoleApp {
       caller,
       options,
       invoke: (wire, input, defaultValue) =>
-        ask(node.rpc, wire, input, withTrace({ ...defaultValue, ...options() }, trace)),
+        callWire(node.rpc, wire, input, withTrace({ ...defaultValue, ...options() }, trace)),
       body: () => readJson(request),
       // The IETF draft puts the key in quotes, and most clients do not.
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),

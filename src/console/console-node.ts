@@ -1,8 +1,8 @@
-import type { AskedNode } from '../host/operations/operation-request.js';
+import type { RequestNode } from '../host/operations/operation-request.js';
 import type { Startup } from '../host/startup.js';
 
 /** The part of a node that the console uses: what every guest can do, plus the state of the process. */
-export interface ConsoleNode extends AskedNode {
+export interface ConsoleNode extends RequestNode {
   /** State of the node. It is `running` when the node takes work. */
   readonly state: string;
   readonly startup: Pick<Startup, 'parts'>;

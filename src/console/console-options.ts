@@ -2,7 +2,7 @@ import { readField } from '../base/errors.js';
 import type { Given, Resolved } from '../config/field.js';
 import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.js';
 import { serverTls } from '../io/tls/tls-fields.js';
-import { consoleRights, type FixedAccess } from '../cluster/access/api.js';
+import { consolePermissions, type FixedAccess } from '../cluster/access/api.js';
 import type { ConsoleAccount, ConsoleLogin } from '../node/logins/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
 import { oidcFields } from './access/oidc-options.js';
@@ -92,6 +92,6 @@ export function hasLogin(
     options.accounts ??
     [...names]
       .map((name) => access.rightsOf(name))
-      .some((rights) => consoleRights.some((right) => (rights[right] ?? []).length > 0))
+      .some((rights) => consolePermissions.some((right) => (rights[right] ?? []).length > 0))
   );
 }

@@ -4,7 +4,7 @@ import { toJson } from '../base/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
-import { writeAnswerToSend } from '../io/codec/json-writer.js';
+import { writeResponseToSend } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { PlainAnswer } from './http-message.js';
 
@@ -45,7 +45,7 @@ export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
 /** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
 export async function longJsonAnswer(clock: Clock, value: unknown): Promise<PlainAnswer> {
   const page = findPageJson(value);
-  if (page === undefined) return bodyToAnswer(await writeAnswerToSend(clock, value, ['', '\n']), 200);
+  if (page === undefined) return bodyToAnswer(await writeResponseToSend(clock, value, ['', '\n']), 200);
   return bodyToAnswer(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
 }
 

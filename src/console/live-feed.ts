@@ -6,7 +6,7 @@ import { toJson } from '../base/plain-json.js';
 import { every } from '../base/time/every.js';
 import { jsonToMessage, toMessage } from '../host/operations/live.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
-import { type JsonEnds, writeAnswerJson } from '../io/codec/json-writer.js';
+import { type JsonAffixes, writeResponseJson } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from '../node/logins/caller.js';
@@ -39,7 +39,7 @@ const bytesPerSecond = 1_000_000;
 const findWritten = perClock(() => new WrittenValue());
 
 /** The JSON of an event before and after its value. */
-function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonEnds {
+function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonAffixes {
   return [`{"atMs":${atMs},"topic":${toJson(topic)},"value":`, `,${toJson({ headers, source }).slice(1)}`];
 }
 
@@ -102,7 +102,7 @@ export class LiveFeed {
     const known = written.find(event, this);
     const json =
       known === undefined
-        ? writeAnswerJson(clock, { atMs, topic, value, headers, source })
+        ? writeResponseJson(clock, { atMs, topic, value, headers, source })
         : toEventEnds(atMs, event).join(known);
     if (known === undefined && typeof json === 'string') {
       written.store(event, this, json, () => toEventEnds(atMs, event));

@@ -4,7 +4,7 @@ import { packageVersion } from '../base/version.js';
 import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
 import { answerSchemas, namedSchemas } from './answer-schemas.js';
-import { describeRight } from '../host/operations/operation.js';
+import { describePermissions } from '../host/operations/operation.js';
 import { isRecord } from '../config/faults.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
@@ -45,7 +45,7 @@ function describeRoute({ method, path, query, body, operation }: Route): unknown
       method.toLowerCase() +
       path.slice('/api'.length).replaceAll(/\W+(\w?)/g, (_all, letter: string) => letter.toUpperCase()),
     summary: summary.charAt(0).toUpperCase() + summary.slice(1) + (differs === undefined ? '' : ` (${differs})`),
-    ...(right && { tags: [right[1]], description: `Needs the permission ${describeRight(operation)}.` }),
+    ...(right && { tags: [right[1]], description: `Needs the permission ${describePermissions(operation)}.` }),
     parameters: [...inPath, ...inQuery],
     ...(method === 'POST' ? { requestBody: { content: jsonOf(bodySchema) } } : {}),
     responses: { 200: { description: events ?? 'Done', content }, default: error },

@@ -17,7 +17,7 @@ import { loadOperations } from '../node/all-operations.js';
 import { textToBytes } from '../base/text.js';
 import { ClusterError } from '../base/errors.js';
 import type { Clock } from '../base/clock.js';
-import { FaultLog } from '../base/fault-log.js';
+import { WarningLog } from '../base/fault-log.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { type ConsoleSettings, hasLogin } from './console-options.js';
@@ -30,7 +30,7 @@ import { watchCertificates } from '../io/tls/certificates.js';
 import { throttleHandshakes } from '../io/transport/throttled-handshakes.js';
 import { throttleEnd } from '../io/transport/throttled-ends.js';
 import { throttleRequests } from '../io/transport/throttled-requests.js';
-import { refuseLastFiles } from '../io/transport/socket-listening.js';
+import { enforceFileReserve } from '../io/transport/socket-listening.js';
 import { countAcceptFailures } from '../io/transport/tcp-connections.js';
 import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
@@ -135,7 +135,10 @@ function throttleServer(server: Server, clock: Clock, hasTls: boolean): void {
 }
 
 function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: ClusterNode): Server {
-  refuseLastFiles(server, 'operators', { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) });
+  enforceFileReserve(server, 'operators', {
+    counter: countAcceptFailures(metrics),
+    faults: new WarningLog(clock, logger),
+  });
   return server;
 }
 

@@ -3,10 +3,10 @@ import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';
 import { ClusterError } from '../base/errors.js';
 import { waitMaxMs } from '../base/limits.js';
-import { names, optional, required, whole } from '../host/operations/inputs.js';
+import { names, optional, required, nonNegativeInteger } from '../host/operations/inputs.js';
 import { Live, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';
-import type { RightHolder } from '../host/operations/operation-request.js';
+import type { PermissionHolder } from '../host/operations/operation-request.js';
 import { describeEvents } from './clients/async-api.js';
 import { allowCall, takesKeyHeader } from './clients/service-calls.js';
 import { toColumns } from './fleet/fleet-day.js';
@@ -20,7 +20,7 @@ import { LiveFeed } from './live-feed.js';
  * Requires the `view` permission for at least one area. A login is not enough, because devices have logins too and each
  * request queries the nodes.
  */
-function requireSomeView(_input: unknown, caller: RightHolder): void {
+function requireSomeView(_input: unknown, caller: PermissionHolder): void {
   if (!caller.principal.hasAny('view')) caller.require('view', 'cluster');
 }
 
@@ -51,7 +51,7 @@ export const operations = [
       topic: optional('patterns of topics', names),
       search: optional('only events whose JSON contains this text'),
       sample: optional('also the state of all nodes, about once a second', boolean()),
-      limit: optional('maximum number of events per second; the others are counted', whole),
+      limit: optional('maximum number of events per second; the others are counted', nonNegativeInteger),
     }),
     http: 'GET /api/live',
     tenants: 'by-view',

@@ -4,7 +4,7 @@ import { read } from '../config/read.js';
 import { bothCases, suggestName } from '../config/similar-names.js';
 import { isData } from '../base/data.js';
 import { ClusterError, errorText, withoutCode, readField } from '../base/errors.js';
-import { findFaultInSlices, parseExactJsonInSlices } from '../base/sliced-json.js';
+import { findDataErrorInSlices, parseExactJsonInSlices } from '../base/sliced-json.js';
 import { bytesToText } from '../base/text.js';
 import { finishNow, type Sliced } from '../base/time/slices.js';
 import { prepareLongValue } from './clients/long-values.js';
@@ -140,7 +140,7 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   }
   yield;
   // Check the whole value again, because a later field with the same name may have replaced the invalid one.
-  const fault = yield* findFaultInSlices(value);
+  const fault = yield* findDataErrorInSlices(value);
   if (fault === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
     details: fault,

@@ -7,10 +7,10 @@ import { base64ToBytes } from '../base/base64.js';
 import { ClusterError, readField } from '../base/errors.js';
 import { toHeapBytes } from '../base/heap-bytes.js';
 import { withoutUndefined } from '../base/option-checks.js';
-import { ask, follow } from '../host/operations/ask-nodes.js';
+import { callWire, follow } from '../host/operations/ask-nodes.js';
 import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
 import { type Live, liveItems } from '../host/operations/live.js';
-import { findNamedRight, needsKey, type Operation } from '../host/operations/operation.js';
+import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.js';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
 import { encodeLater } from '../io/codec/codec-queue.js';
 import { isIterable } from './clients/operation-calls.js';
@@ -91,14 +91,14 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
   const { node, caller } = request;
   const { audit } = operation;
   return {
-    audit: audit && findNamedRight(operation, caller) ? { ...audit, isFrequent: true } : audit,
+    audit: audit && findNamedPermission(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
       operation.admit(operation.right === undefined ? readNamed(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
       // Pass the user's name, so that another node charges the items to this user too, and the history records who gave
       // a command.
       const named = { ...options, headers: { 'scalebus-user': caller.name } };
-      const send = (given: unknown): Promise<unknown> => ask(node.rpc, wire, given, named);
+      const send = (given: unknown): Promise<unknown> => callWire(node.rpc, wire, given, named);
       const items = (given: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, given, named);
       if (operation.relay !== undefined) return operation.relay(input, { ...request, call: send, items });
       return call.isStream === true ? items(input) : send(input);

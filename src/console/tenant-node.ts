@@ -2,7 +2,7 @@ import { toTenantBus } from '../cluster/access/tenant-bus.js';
 import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.js';
 import { ClusterError, withoutCode } from '../base/errors.js';
 import { toJson } from '../base/plain-json.js';
-import { toOwnText } from '../base/tenant-names.js';
+import { stripTenantPrefixes } from '../base/tenant-names.js';
 import type { Operation } from '../host/operations/operation.js';
 import { notForTenants, type TenantCall } from '../host/operations/tenant-call.js';
 import type { ConsoleNode } from './console-node.js';
@@ -67,8 +67,8 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
  */
 function toOwnError(tenant: string, error: unknown): ClusterError {
   const { code, message, details, ran } = ClusterError.from(error, 'invalid-value');
-  return new ClusterError(code, toOwnText(tenant, withoutCode(message)), {
-    ...(details !== undefined && { details: JSON.parse(toOwnText(tenant, toJson(details))) }),
+  return new ClusterError(code, stripTenantPrefixes(tenant, withoutCode(message)), {
+    ...(details !== undefined && { details: JSON.parse(stripTenantPrefixes(tenant, toJson(details))) }),
     ...(ran !== undefined && { ran }),
   });
 }

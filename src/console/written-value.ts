@@ -1,5 +1,5 @@
 import type { BusEvent } from '../cluster/bus/api.js';
-import type { JsonEnds } from '../io/codec/json-writer.js';
+import type { JsonAffixes } from '../io/codec/json-writer.js';
 
 /** Messages up to this length are not cached. Each subscription serializes them itself. */
 const sharedTextLength = 512;
@@ -22,7 +22,7 @@ export class WrittenValue {
    * Caches the value's part of `text`, the JSON of a whole message. `toEnds` returns the JSON before and after the
    * value.
    */
-  store(event: BusEvent, reader: object, text: string, toEnds: () => JsonEnds): void {
+  store(event: BusEvent, reader: object, text: string, toEnds: () => JsonAffixes): void {
     if (text.length <= sharedTextLength) return;
     const [before, after] = toEnds();
     // The prefix does not match if the value has no JSON form, because its field is then omitted.

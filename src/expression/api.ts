@@ -34,23 +34,23 @@ export type RuleFunctions = Readonly<Record<string, (...values: never[]) => unkn
 export type RuleValue<T = unknown> = (message: RuleMessage) => T;
 
 /** A position in a file. */
-export interface TextPlace {
+export interface SourcePosition {
   readonly line: number;
   readonly column: number;
 }
 
 /** A string from a file, with the source position of each of its characters. */
-export interface PlacedText {
+export interface SourceText {
   readonly text: string;
   /**
    * Returns the position of the character at `offset`, or the start of the string if its notation does not allow an
    * exact position.
    */
-  place(offset: number): TextPlace;
+  place(offset: number): SourcePosition;
 }
 
 /** Reports an error in a file. Parsing continues afterwards, so that the user sees all errors together. */
-export type ReportFault = (place: TextPlace, expected: string, found: string) => void;
+export type ReportError = (place: SourcePosition, expected: string, found: string) => void;
 
 /** The source of `nowMs` in expressions. */
 export interface WallClock {

@@ -69,17 +69,17 @@ function below(parent: ASTNode | undefined, names: readonly string[]): readonly 
   return findFieldPath(parent)?.concat(names);
 }
 
-function explain(node: ASTNode, wanted: boolean, scope: Scope): Found {
+function explain(node: ASTNode, expected: boolean, scope: Scope): Found {
   const { op, args } = node;
-  if (op === '!_') return explain(args, !wanted, scope);
+  if (op === '!_') return explain(args, !expected, scope);
   if (op === '&&' || op === '||') {
-    const sides = args.map((side) => explain(side, wanted, scope)).filter((side) => side !== undefined);
-    return sides.length >= ((op === '&&') === wanted ? 2 : 1) ? sides.flat() : undefined;
+    const sides = args.map((side) => explain(side, expected, scope)).filter((side) => side !== undefined);
+    return sides.length >= ((op === '&&') === expected ? 2 : 1) ? sides.flat() : undefined;
   }
-  if (evaluate(node, scope.message) === !wanted) return undefined;
+  if (evaluate(node, scope.message) === !expected) return undefined;
   const read = listFields(node, scope);
   if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=') return read;
-  const operator = wanted ? op : negated[op];
+  const operator = expected ? op : negated[op];
   const bounded =
     findBounded(args[0], operator, args[1], scope) ?? findBounded(args[1], mirrored[operator], args[0], scope);
   return bounded === undefined ? read : [bounded, ...read];

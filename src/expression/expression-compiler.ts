@@ -1,7 +1,15 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import { ClusterError, withoutCode } from '../base/errors.js';
 import type { Sliced } from '../base/time/slices.js';
-import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, TextPlace, WallClock } from './api.js';
+import type {
+  CompileLater,
+  SourceText,
+  ReportError,
+  RuleFunctions,
+  RuleValue,
+  SourcePosition,
+  WallClock,
+} from './api.js';
 import { type Budget, errorSteps } from './budget.js';
 import { countExpression } from './counted-expression.js';
 import { createEnvironment } from './environment.js';
@@ -9,7 +17,7 @@ import { collectNames, compileFast, type FastValue, isShort } from './fast-expre
 import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
 import { findUnmetered, meterExpression } from './metered-expression.js';
 import {
-  findLack,
+  toMissingFieldFinder,
   noteMissingFields,
   type PartialCondition,
   toPartialCondition,
@@ -32,14 +40,14 @@ export interface ExpressionScope {
   readonly functions: RuleFunctions;
   readonly clock: WallClock;
   /** Receives warnings about expressions that work but should be changed. */
-  readonly warn?: ((doubt: string) => void) | undefined;
+  readonly warn?: ((warning: string) => void) | undefined;
   /** Limits the work of the expressions of a tenant. */
   readonly budget?: Budget | undefined;
   /** Limits the work of the expressions of a rule that belongs to the cluster operator. */
   readonly meter?: WorkMeter | undefined;
   /** Defers compilation. If undefined, each expression is compiled and checked immediately. */
   readonly later?: CompileLater | undefined;
-  readonly offered?: OfferedFacts | undefined;
+  readonly offered?: OfferedAttributes | undefined;
   /** The names from `offered` that are declared in this compiler. Their values are in `facts` of the message. */
   readonly facts?: readonly string[];
 }
@@ -48,11 +56,11 @@ export interface ExpressionScope {
  * Device attributes that are only declared for an expression that would be invalid without them. They therefore reserve
  * no name, and never change the meaning of a valid expression.
  */
-export interface OfferedFacts {
+export interface OfferedAttributes {
   /** The CEL type of each name. */
   readonly types: Readonly<Record<string, string>>;
   /** The position at which each name is first used. The compiler fills this map. */
-  readonly used: Map<string, TextPlace>;
+  readonly used: Map<string, SourcePosition>;
 }
 
 /**
@@ -72,18 +80,18 @@ export class ExpressionCompiler {
   readonly used: Set<string>;
   readonly #environment: Environment;
   readonly #scope: ExpressionScope;
-  readonly #report: ReportFault;
+  readonly #report: ReportError;
   readonly #clock: WallClock;
   readonly #names: readonly string[];
   /**
    * Cache of `withVariables`. Every field of every step requests a compiler, and its expressions keep that compiler
    * alive.
    */
-  readonly #wider = new Map<string, ExpressionCompiler>();
+  readonly #derivedCompilers = new Map<string, ExpressionCompiler>();
   /** A variant of this compiler that also declares the device attributes. Created on first use. */
-  #withFacts: ExpressionCompiler | undefined;
+  #withAttributes: ExpressionCompiler | undefined;
 
-  constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
+  constructor(scope: ExpressionScope, report: ReportError, used: Set<string> = new Set()) {
     this.used = used;
     const { captures = [], variables = [], functions, clock } = scope;
     this.#scope = scope;
@@ -128,30 +136,30 @@ export class ExpressionCompiler {
   withVariables(names: readonly string[]): ExpressionCompiler {
     const { variables = [] } = this.#scope;
     const key = JSON.stringify(names);
-    const wider =
-      this.#wider.get(key) ??
+    const derived =
+      this.#derivedCompilers.get(key) ??
       new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
-    this.#wider.set(key, wider);
-    return wider;
+    this.#derivedCompilers.set(key, derived);
+    return derived;
   }
 
   /** Returns a compiler with the same scope that sends its errors to `report`. */
-  withReport(report: ReportFault): ExpressionCompiler {
+  withReport(report: ReportError): ExpressionCompiler {
     return new ExpressionCompiler(this.#scope, report, this.used);
   }
 
   /** Compiles an expression. If it is invalid, reports the position and the reason, and returns `undefined`. */
-  compile(given: PlacedText): RuleValue | undefined {
-    return this.#plan(given, () => {
+  compile(given: SourceText): RuleValue | undefined {
+    return this.#compileOrDefer(given, () => {
       const placed = { ...given, text: repairSpaces(given.text) };
-      const compiler = this.#withFactsOf(placed);
-      return compiler.#check(placed) === undefined ? undefined : compiler.#run(placed);
+      const compiler = this.#compilerFor(placed);
+      return compiler.#check(placed) === undefined ? undefined : compiler.#toEvaluator(placed);
     });
   }
 
   /** Like `compile`, for an expression that must return a boolean. Any other result fails the message. */
-  compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
-    return this.#plan(condition, () => this.#withFactsOf(condition).#compileCondition(condition));
+  compileCondition(condition: SourceText): RuleValue<boolean> | undefined {
+    return this.#compileOrDefer(condition, () => this.#compilerFor(condition).#compileCondition(condition));
   }
 
   /**
@@ -161,7 +169,7 @@ export class ExpressionCompiler {
   toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], unknownIf: UnknownIf): PartialCondition {
     const compile = (part: string): RuleValue<boolean> => {
       const placed = { text: part, place: () => ({ line: 1, column: 1 }) };
-      return this.#withFactsOf(placed).#compileCondition(placed) ?? whole;
+      return this.#compilerFor(placed).#compileCondition(placed) ?? whole;
     };
     const create = (): PartialCondition =>
       toPartialCondition({ text: repairSpaces(text), ast: this.parse(text), roots, unknownIf, whole, compile });
@@ -171,11 +179,11 @@ export class ExpressionCompiler {
 
   /**
    * Returns a function that names a field of `value` that `text` needs and that is missing from a message. See
-   * `findLack`.
+   * `toMissingFieldFinder`.
    */
   toMissingFieldFinder(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
-    return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
+    return (message) => (run ??= toMissingFieldFinder(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
   }
 
   /** Returns a test of whether a report has a property that any of these expressions reads from `previous`. */
@@ -198,19 +206,20 @@ export class ExpressionCompiler {
     };
   }
 
-  #plan<T>({ text }: PlacedText, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {
+  #compileOrDefer<T>({ text }: SourceText, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {
     const { later } = this.#scope;
     return later === undefined ? compile() : later.add(text.length, compile);
   }
 
-  #withFactsOf({ text }: PlacedText): ExpressionCompiler {
-    const facts = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
-    if (!facts.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid) return this;
-    this.#withFacts ??= new ExpressionCompiler({ ...this.#scope, facts }, this.#report, this.used);
-    return this.#withFacts;
+  #compilerFor({ text }: SourceText): ExpressionCompiler {
+    const attributes = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
+    if (!attributes.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid)
+      return this;
+    this.#withAttributes ??= new ExpressionCompiler({ ...this.#scope, facts: attributes }, this.#report, this.used);
+    return this.#withAttributes;
   }
 
-  #noteFacts(ast: ASTNode, placed: PlacedText): void {
+  #recordAttributeUses(ast: ASTNode, placed: SourceText): void {
     const { facts, offered } = this.#scope;
     if (facts === undefined || offered === undefined) return;
     const names = new Set<string>();
@@ -220,7 +229,7 @@ export class ExpressionCompiler {
     }
   }
 
-  #compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
+  #compileCondition(condition: SourceText): RuleValue<boolean> | undefined {
     const text = repairSpaces(condition.text);
     const placed = { ...condition, text };
     const type = this.#check(placed);
@@ -229,7 +238,7 @@ export class ExpressionCompiler {
       this.#report(placed.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
       return undefined;
     }
-    const run = this.#run(placed);
+    const run = this.#toEvaluator(placed);
     return (message) => {
       const result = run(message);
       if (typeof result === 'boolean') return result;
@@ -249,7 +258,7 @@ export class ExpressionCompiler {
   }
 
   /** Type-checks an expression and returns its type. Reports an error and returns `undefined` if it is invalid. */
-  #check(placed: PlacedText): string | undefined {
+  #check(placed: SourceText): string | undefined {
     const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
     const mistake =
       findDate(placed.text) ??
@@ -263,13 +272,13 @@ export class ExpressionCompiler {
     return this.budget && findUnmetered(this.#environment.parse(text).ast);
   }
 
-  #run(placed: PlacedText): RuleValue {
+  #toEvaluator(placed: SourceText): RuleValue {
     const { text } = placed;
     const { warn, budget, meter, functions, clock } = this.#scope;
     const environment = this.#environment;
     const run = parseExpression(environment, text, warn, this.#findInstrument());
     collectNames(run.ast, this.used);
-    this.#noteFacts(run.ast, placed);
+    this.#recordAttributeUses(run.ast, placed);
     if (budget !== undefined) return noteMissingFields(this.#runInBudget(text, run, budget), run.ast);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
     const full = noteMissingFields(

@@ -14,8 +14,8 @@ export interface Mistake {
  */
 export function explainMistake(text: string, error: TypeCheckResult['error'], names: readonly string[]): Mistake {
   const [code, summary, offset] = [error?.code, error?.summary ?? 'something else', error?.range?.start ?? 0];
-  const ofFacts = findFactsMistake(text, offset, summary);
-  if (ofFacts !== undefined) return ofFacts;
+  const attributeMistake = findAttributeMistake(text, offset, summary);
+  if (attributeMistake !== undefined) return attributeMistake;
   if (code === 'unknown_variable') return nameMistake(text, offset, summary, names);
   if (code === 'no_such_overload' && /string \+|\+ string/.test(summary)) {
     return { offset, expected: 'string(…) around a number that is added to a string', found: summary };
@@ -23,7 +23,7 @@ export function explainMistake(text: string, error: TypeCheckResult['error'], na
   if (code === 'no_matching_overload') {
     return { offset, expected: functionHint(summary), found: summary.replace(/^found /, '') };
   }
-  return findHabit(text, offset) ?? findForeign(text, offset) ?? { offset, expected: 'an expression', found: summary };
+  return findHabit(text, offset) ?? findNonAscii(text, offset) ?? { offset, expected: 'an expression', found: summary };
 }
 
 /**
@@ -32,36 +32,36 @@ export function explainMistake(text: string, error: TypeCheckResult['error'], na
  */
 export function repairSpaces(text: string): string {
   if (!/[\u00a0\u2000-\u200a\u202f\u3000]/.test(text)) return text;
-  const plain = withoutTexts(text);
+  const plain = blankStringLiterals(text);
   return Array.from({ length: text.length }, (_, at) => (/[\s\u3000]/.test(plain[at] ?? '') ? ' ' : text[at])).join('');
 }
 
 /** A hint for an error that depends on the values of a message. */
 export function runtimeHint(why: string, value?: unknown): string {
   if (/no such overload: (string \+|[\w<>.]+ \+ (dyn<)?string)/.test(why)) return '; write string(…) around the number';
-  if (textWithNumber.test(why)) return '; one side is a string: write double(…) around it if it holds a number';
+  if (stringWithNumber.test(why)) return '; one side is a string: write double(…) around it if it holds a number';
   if (value instanceof Uint8Array) return '; the value is bytes: read it with json(value) or string(value)';
   return why.startsWith('No such key') ? '; ask with has(…) first if it may be missing' : '';
 }
 
 /** Matches the cel-js error for a comparison or calculation between a string and a number. */
-const textWithNumber = /string>? [<>=!*/%-]=? (?:dyn<)?(?:int|double)|(?:int|double)>? [<>=!*/%-]=? (?:dyn<)?string/;
+const stringWithNumber = /string>? [<>=!*/%-]=? (?:dyn<)?(?:int|double)|(?:int|double)>? [<>=!*/%-]=? (?:dyn<)?string/;
 
 /** Detects an unquoted date. CEL would evaluate `2024-01-01` as a subtraction, with the result 2022. */
 export function findDate(text: string): Mistake | undefined {
-  const match = /(?<![\w.-])\d{4}-\d\d-\d\d(?![\d.])/.exec(withoutTexts(text));
+  const match = /(?<![\w.-])\d{4}-\d\d-\d\d(?![\d.])/.exec(blankStringLiterals(text));
   if (match === null) return undefined;
   const [date] = match;
   const expected = `a date as timestamp("${date}T00:00:00Z"), or as a string with quotes of its own: '"${date}"'`;
   return { offset: match.index, expected, found: date };
 }
 
-function findFactsMistake(text: string, offset: number, summary: string): Mistake | undefined {
-  const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(withoutTexts(text));
+function findAttributeMistake(text: string, offset: number, summary: string): Mistake | undefined {
+  const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(blankStringLiterals(text));
   if (ofDevice !== null && /^(?:Cannot index|Unknown variable: device)/.test(summary)) {
     return { offset: ofDevice.index, expected: `${ofDevice[1]} without "device." before it`, found: ofDevice[0] };
   }
-  if (textWithNumber.test(summary) && /\blabels\b/.test(text)) {
+  if (stringWithNumber.test(summary) && /\blabels\b/.test(text)) {
     return { offset, expected: 'double(…) around a label that is used as a number', found: summary };
   }
   return undefined;
@@ -89,11 +89,12 @@ const literals: ReadonlySet<string> = new Set(['true', 'false', 'null']);
 
 /** Detects an operator from another language at the offset of the compile error. */
 function findHabit(text: string, offset: number): Mistake | undefined {
-  const plain = withoutTexts(text);
-  for (const [pattern, right] of habits) {
+  const plain = blankStringLiterals(text);
+  for (const [pattern, replacement] of habits) {
     for (const match of plain.matchAll(pattern)) {
       const end = match.index + match[0].length;
-      if (match.index <= offset && offset <= end + 1) return { offset: match.index, expected: right, found: match[0] };
+      if (match.index <= offset && offset <= end + 1)
+        return { offset: match.index, expected: replacement, found: match[0] };
     }
   }
   // Two words side by side are a sentence, not an expression.
@@ -102,14 +103,14 @@ function findHabit(text: string, offset: number): Mistake | undefined {
 }
 
 /** Detects non-ASCII characters outside string literals, such as typographic quotes. */
-function findForeign(text: string, offset: number): Mistake | undefined {
-  const plain = withoutTexts(text);
+function findNonAscii(text: string, offset: number): Mistake | undefined {
+  const plain = blankStringLiterals(text);
   const at = plain.search(/[^\u0000-\u007f]/);
   if (at < 0 || at > offset + 1) return undefined;
   const found = String.fromCodePoint(plain.codePointAt(at) ?? 0);
   if (/[“”„«»‘’]/.test(found)) return { offset: at, expected: `straight quotes: " or '`, found };
-  const usual = found.normalize('NFKC');
-  if (usual !== found && /^[\u0020-\u007e]$/.test(usual)) return { offset: at, expected: usual, found };
+  const normalized = found.normalize('NFKC');
+  if (normalized !== found && /^[\u0020-\u007e]$/.test(normalized)) return { offset: at, expected: normalized, found };
   return { offset: 0, expected: `a string in quotes of its own: '"${text}"'`, found: text };
 }
 
@@ -128,7 +129,7 @@ const habits: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** JavaScript functions and their CEL equivalents. */
-const otherNames: Readonly<Record<string, string>> = {
+const celEquivalents: Readonly<Record<string, string>> = {
   includes: 'contains("…")',
   indexOf: 'contains("…")',
   length: 'size()',
@@ -144,11 +145,11 @@ const otherNames: Readonly<Record<string, string>> = {
 
 function functionHint(summary: string): string {
   const name = /'(?:[^'(]*\.)?(\w+)\(/.exec(summary)?.[1] ?? '';
-  const known = Object.hasOwn(otherNames, name) ? otherNames[name] : undefined;
+  const known = Object.hasOwn(celEquivalents, name) ? celEquivalents[name] : undefined;
   return known ?? 'a function of the language, with values that it takes';
 }
 
 /** Replaces each string literal with spaces, so offsets are preserved. */
-export function withoutTexts(text: string): string {
+export function blankStringLiterals(text: string): string {
   return text.replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g, (quoted) => ' '.repeat(quoted.length));
 }

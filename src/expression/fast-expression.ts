@@ -101,7 +101,7 @@ function logic(decisive: boolean, left: FastValue, right: FastValue): FastValue 
   };
 }
 
-function equal(wanted: boolean, left: FastValue, right: FastValue): FastValue {
+function equal(expectsEqual: boolean, left: FastValue, right: FastValue): FastValue {
   return (message) => {
     const first = left(message);
     const second = right(message);
@@ -109,7 +109,7 @@ function equal(wanted: boolean, left: FastValue, right: FastValue): FastValue {
       second === null
         ? first === null || isScalar(first) || isRecord(first)
         : isShort(first) && typeof first === typeof second;
-    return isKnown ? (first === second) === wanted : undefined;
+    return isKnown ? (first === second) === expectsEqual : undefined;
   };
 }
 

@@ -66,15 +66,15 @@ export function measurePattern(pattern: string): number {
   const groupStarts: number[] = [];
   let size = 0;
   let lastSize = 0;
-  for (const [part, least, most] of pattern.matchAll(patternParts)) {
-    if (least === undefined) {
+  for (const [part, min, max] of pattern.matchAll(patternParts)) {
+    if (min === undefined) {
       if (part === '(') groupStarts.push(size);
       size += 1;
       lastSize = part === ')' ? size - (groupStarts.pop() ?? 0) : 1;
     } else {
-      const copies = Math.min(Math.max(1, Number(least), Number(most ?? 0)), 1e6);
-      size += lastSize * (copies - 1);
-      lastSize *= copies;
+      const repetitions = Math.min(Math.max(1, Number(min), Number(max ?? 0)), 1e6);
+      size += lastSize * (repetitions - 1);
+      lastSize *= repetitions;
     }
   }
   return size;

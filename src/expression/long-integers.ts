@@ -7,24 +7,24 @@ import { numberOperators } from './fast-expression.js';
  * strings. The clone must not be used for type checks, because it would accept `topic > 5`.
  */
 export function withLongIntegers(environment: Environment): Environment {
-  const known = copies.get(environment);
+  const known = clones.get(environment);
   if (known !== undefined) return known;
-  const copy = environment.clone();
+  const clone = environment.clone();
   for (const [sign, calculate] of Object.entries({ ...numberOperators, '%': remainder })) {
     const result = /[<>]/.test(sign) ? 'bool' : 'double';
     // CEL already defines concatenation and comparison of two strings.
     const pairs = result === 'bool' || sign === '+' ? mixedPairs : [...mixedPairs, ['string', 'string']];
     for (const [left, right] of pairs) {
-      copy.registerOperator(`${left} ${sign} ${right}: ${result}`, (one: unknown, other: unknown) =>
+      clone.registerOperator(`${left} ${sign} ${right}: ${result}`, (one: unknown, other: unknown) =>
         calculate(toNumber(one), toNumber(other)),
       );
     }
   }
-  copies.set(environment, copy);
-  return copy;
+  clones.set(environment, clone);
+  return clone;
 }
 
-const copies = new WeakMap<Environment, Environment>();
+const clones = new WeakMap<Environment, Environment>();
 
 const remainder = (left: number, right: number): number => left % right;
 

@@ -13,7 +13,7 @@ const patternCharactersMax = 1000;
  * Functions whose results must be copied. A substring would keep the whole string alive, while only the substring
  * counts towards the tenant's memory.
  */
-const cuttingFunctions: ReadonlySet<string> = new Set(['substring', 'trim', 'split']);
+const substringFunctions: ReadonlySet<string> = new Set(['substring', 'trim', 'split']);
 
 /** Describes a construct that is not allowed in an expression with a budget. */
 export interface Unmetered {
@@ -125,11 +125,11 @@ function meterCall(node: ASTNode, budget: Budget): void {
   // A macro has no handler.
   if (handle === undefined) return;
   assert(typeof handle === 'function', 'the handler of a call');
-  const isCutting = cuttingFunctions.has(node.args[0]);
+  const returnsSubstrings = substringFunctions.has(node.args[0]);
   Reflect.set(node, 'handle', (values: readonly unknown[], first: unknown, second: unknown): unknown => {
     budget.spend(cost(values));
     const result: unknown = Reflect.apply(handle, node, [values, first, second]);
-    return isCutting ? copyParts(result) : result;
+    return returnsSubstrings ? copyParts(result) : result;
   });
 }
 

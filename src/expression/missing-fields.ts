@@ -10,7 +10,7 @@ import { ClusterError, readField } from '../base/errors.js';
 import { hasFields } from '../base/value-paths.js';
 import type { RuleMessage, RuleValue } from './api.js';
 import { firstLine } from './environment.js';
-import { withoutTexts } from './expression-mistakes.js';
+import { blankStringLiterals } from './expression-mistakes.js';
 import { isNode } from './metered-expression.js';
 import { valueAt } from './value-at.js';
 
@@ -60,9 +60,11 @@ export function toPartialCondition(condition: ParsedCondition): PartialCondition
   const guarded = condition.unknownIf === 'guarded' ? findGuarded(condition.ast, paths) : [];
   let parts: PartialCondition | undefined;
   return (message) => {
-    if (!lacksSome(paths, message)) return condition.whole(message);
+    if (!isAnyPathMissing(paths, message)) return condition.whole(message);
     const holds = (parts ??= compilePart(condition.ast, condition))(message);
-    return holds === false && guarded.length > 0 && guarded.every((path) => lacks(path, message)) ? undefined : holds;
+    return holds === false && guarded.length > 0 && guarded.every((path) => isPathMissing(path, message))
+      ? undefined
+      : holds;
   };
 }
 
@@ -103,7 +105,7 @@ function findTests(node: unknown): readonly ASTNode[] {
  * Returns a function that names a field that the expression needs and that is missing from a message. With
  * `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
  */
-export function findLack(
+export function toMissingFieldFinder(
   ast: ASTNode,
   roots: readonly string[],
   isInAnyBranch: boolean,
@@ -114,7 +116,7 @@ export function findLack(
   const guardsNull = isInAnyBranch && read.some((path) => path.takesNull === true);
   const paths = unknownIf === 'failing' && !guardsNull ? allowNull(read) : read;
   return (message) => {
-    for (const path of paths) if (lacks(path, message)) return pathToText(path);
+    for (const path of paths) if (isPathMissing(path, message)) return pathToString(path);
     return undefined;
   };
 }
@@ -126,7 +128,7 @@ export function findLack(
 export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
   const own = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
-  return (report) => own.some((path) => !lacks(path, report));
+  return (report) => own.some((path) => !isPathMissing(path, report));
 }
 
 const missingFields = new WeakMap<Error, string>();
@@ -149,9 +151,11 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
       if (!(error instanceof ClusterError) || error.code !== 'handler-failed') throw error;
       paths ??= findPaths(ast, undefined, true);
       const why = firstLine(error.cause);
-      const missing = paths.filter((path) => isOfReport(path, message) && lacks(path, message) && mayCause(path, why));
+      const missing = paths.filter(
+        (path) => isOfReport(path, message) && isPathMissing(path, message) && mayCause(path, why),
+      );
       const path = missing.find(({ names }) => names[0] === 'value') ?? missing[0];
-      if (path !== undefined) missingFields.set(error, pathToText(path));
+      if (path !== undefined) missingFields.set(error, pathToString(path));
       throw error;
     }
   };
@@ -171,7 +175,7 @@ function isOfReport({ names: [root = '', field] }: Path, message: RuleMessage): 
   return field === 'properties' && (report === null || hasFields(readField(report, field)));
 }
 
-function pathToText({ names, valuePath }: Path): string {
+function pathToString({ names, valuePath }: Path): string {
   return [...names, valuePath ?? []].flat().join('.');
 }
 
@@ -183,20 +187,20 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   if (op === '!_') return choose(compile(args), no, yes);
   if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
   const paths = findPaths(node, condition.roots, false);
-  const plain = condition.compile(textOf(node, condition.text));
+  const plain = condition.compile(sourceOf(node, condition.text));
   if (condition.unknownIf === 'failing') {
     // Only evaluating a function shows whether it accepts `null`.
-    return unless(allowNull(paths), (message) =>
-      lacksSome(paths, message) ? findResult(plain, message) : plain(message),
+    return unknownIfMissing(allowNull(paths), (message) =>
+      isAnyPathMissing(paths, message) ? tryEvaluate(plain, message) : plain(message),
     );
   }
-  const run = unless(paths, plain);
+  const run = unknownIfMissing(paths, plain);
   const tested = findTested(node);
   if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
   // A presence test must be false for `null`. Otherwise the other fields of the condition could not decide its result.
   return (message) => {
     const holds = run(message);
-    return holds === true && lacks(tested, message) ? false : holds;
+    return holds === true && isPathMissing(tested, message) ? false : holds;
   };
 }
 
@@ -204,7 +208,7 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
  * Evaluates a condition, and returns `undefined` (unknown) if it fails. It still throws if the condition exceeds a
  * limit.
  */
-export function findResult(condition: PartialCondition, message: RuleMessage): boolean | undefined {
+export function tryEvaluate(condition: PartialCondition, message: RuleMessage): boolean | undefined {
   try {
     return condition(message);
   } catch (error) {
@@ -219,8 +223,8 @@ function allowNull(paths: readonly Path[]): readonly Path[] {
 
 const [yes, no] = [(): boolean => true, (): boolean => false];
 
-function unless(paths: readonly Path[], run: PartialCondition): PartialCondition {
-  return (message) => (lacksSome(paths, message) ? undefined : run(message));
+function unknownIfMissing(paths: readonly Path[], run: PartialCondition): PartialCondition {
+  return (message) => (isAnyPathMissing(paths, message) ? undefined : run(message));
 }
 
 function choose(test: PartialCondition, whenTrue: PartialCondition, whenFalse: PartialCondition): PartialCondition {
@@ -252,10 +256,10 @@ function logic(decisive: boolean, left: PartialCondition, right: PartialConditio
 /**
  * Returns the source of an AST node. The node's range omits parentheses at its start and end, so they are added back.
  */
-function textOf({ start, end }: ASTNode, whole: string): string {
+function sourceOf({ start, end }: ASTNode, whole: string): string {
   const text = whole.slice(start, end);
   let [opened, closed] = [0, 0];
-  for (const character of withoutTexts(text)) {
+  for (const character of blankStringLiterals(text)) {
     if (character === '(') opened += 1;
     else if (character === ')' && opened > 0) opened -= 1;
     else if (character === ')') closed += 1;
@@ -268,7 +272,7 @@ function findTested(node: ASTNode): Path | undefined {
   const { op, args } = node;
   if (op === 'call' && args[0] === 'has') return toPath(args[1][0]);
   if (op === '!=') return isNull(args[1]) ? findField(args[0]) : undefined;
-  if (op === 'in') return below(toPath(args[1]), toText(args[0]));
+  if (op === 'in') return below(toPath(args[1]), toStringLiteral(args[0]));
   return op === 'call' ? toPath(node) : undefined;
 }
 
@@ -316,9 +320,9 @@ function toPath(node: ASTNode | undefined): Path | undefined {
   const { op, args } = node;
   if (op === 'id') return { names: [args] };
   if (op === '.') return below(toPath(args[0]), args[1]);
-  if (op === '[]') return below(toPath(args[0]), toText(args[1]));
+  if (op === '[]') return below(toPath(args[0]), toStringLiteral(args[1]));
   if (op !== 'call' || args[0] !== 'valueAt') return undefined;
-  const [parent, valuePath] = [toPath(args[1][0]), toText(args[1][1])];
+  const [parent, valuePath] = [toPath(args[1][0]), toStringLiteral(args[1][1])];
   return parent && valuePath !== undefined && parent.valuePath === undefined ? { ...parent, valuePath } : undefined;
 }
 
@@ -335,12 +339,12 @@ function isBelow(path: Path, { names, valuePath }: Path): boolean {
   return names.every((name, at) => name === path.names[at]) && (valuePath ?? path.valuePath) === path.valuePath;
 }
 
-function toText(node: ASTNode | undefined): string | undefined {
+function toStringLiteral(node: ASTNode | undefined): string | undefined {
   return node?.op === 'value' && typeof node.args === 'string' ? node.args : undefined;
 }
 
-function lacksSome(paths: readonly Path[], message: RuleMessage): boolean {
-  for (const path of paths) if (lacks(path, message)) return true;
+function isAnyPathMissing(paths: readonly Path[], message: RuleMessage): boolean {
+  for (const path of paths) if (isPathMissing(path, message)) return true;
   return false;
 }
 
@@ -353,7 +357,7 @@ function isMissing(value: unknown, takesNull: boolean): boolean {
  * True if the field is missing from the message. A parent of the wrong type, such as bytes instead of a map, is an
  * evaluation error and does not count as missing.
  */
-function lacks({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
+function isPathMissing({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
   const root = names[0] ?? '';
   let inner = root === 'value' ? value : (facts?.[root] ?? variables?.[root]);
   if (inner === null) return root !== 'value';

@@ -33,14 +33,14 @@ export type Instrument = (root: ASTNode) => void;
 export function parseExpression(
   environment: Environment,
   text: string,
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
   instrument?: Instrument,
 ): ParsedExpression {
-  const usual = parseWith(environment, text, warn, instrument);
+  const strict = parseWith(environment, text, warn, instrument);
   let lenient: ParseResult | undefined;
   const run = (context: Record<string, unknown>): unknown => {
     try {
-      return usual(context);
+      return strict(context);
     } catch (error) {
       if (!mayNeedLongIntegers(error)) throw error;
       try {
@@ -51,7 +51,7 @@ export function parseExpression(
       }
     }
   };
-  return Object.assign(run, { ast: usual.ast });
+  return Object.assign(run, { ast: strict.ast });
 }
 
 /** True if the error may come from arithmetic on an integer above 2^53, which messages carry as a string. */
@@ -63,7 +63,7 @@ export function mayNeedLongIntegers(error: unknown): boolean {
 export function parseWith(
   environment: Environment,
   text: string,
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
   instrument?: Instrument,
 ): ParseResult {
   const run = environment.parse(text);
@@ -72,8 +72,8 @@ export function parseWith(
     if (!isNode(node)) return;
     if (node.op === 'rcall' && node.args[0] === 'matches') {
       node.args[0] = ownMatches;
-      const doubt = warn && findDoubt(node.args[2][0]);
-      if (doubt !== undefined) warn?.(`${text}: ${doubt}`);
+      const warning = warn && findPatternWarning(node.args[2][0]);
+      if (warning !== undefined) warn?.(`${text}: ${warning}`);
     }
     if (node.op === 'rcall') node.args[0] = findOwnTimeMethod(node.args[0], node.args[2].length) ?? node.args[0];
     if (node.op === 'call' && node.args[0] === 'timestamp' && node.args[1].length === 1) node.args[0] = ownTimestamp;
@@ -84,7 +84,7 @@ export function parseWith(
   return run;
 }
 
-function findDoubt(pattern: ASTNode | undefined): string | undefined {
+function findPatternWarning(pattern: ASTNode | undefined): string | undefined {
   if (pattern?.op !== 'value' || typeof pattern.args !== 'string') {
     return 'the pattern of matches() is computed, and one that RE2 cannot run can hold up the node';
   }

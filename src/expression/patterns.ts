@@ -58,7 +58,7 @@ function attempt<Engine>(create: () => Engine): Engine | Refusal {
 /** The characters that `\s` matches in JavaScript. In RE2 it matches only five. */
 const spaces = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
 /** The complement of `spaces`, for `\S`. */
-const others = String.raw`\x00-\x08\x0e-\x1f\x21-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
+const nonSpaces = String.raw`\x00-\x08\x0e-\x1f\x21-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
 const anyInLine = String.raw`[^\n\r\x{2028}\x{2029}]`;
 
 /**
@@ -67,7 +67,7 @@ const anyInLine = String.raw`[^\n\r\x{2028}\x{2029}]`;
  */
 const tokens = /\\(?:u[\da-fA-F]{4}|x[\da-fA-F]{2}|[^])|\[\^?\]|\[:|\{(?:\d+,)?0\d|[^]/g;
 /** Matches tokens that both engines accept, but with different meanings. */
-const twoMeanings = /^(?:\\[pPAzQECax\d]|\[\^?\]|\{.+|\\u[dD][89a-fA-F]..)$/;
+const ambiguousToken = /^(?:\\[pPAzQECax\d]|\[\^?\]|\{.+|\\u[dD][89a-fA-F]..)$/;
 
 /** Translates a JavaScript pattern to RE2 syntax. */
 function translate(source: string): { readonly source: string } | Refusal {
@@ -77,7 +77,7 @@ function translate(source: string): { readonly source: string } | Refusal {
     const isNamedClass = isInClass && token === '[:';
     // A class such as \s cannot end a range, so JavaScript takes the dash as a character.
     const isOddRange = isInClass && /^\\[sS]$/.test(token) && /^-\\.[^]|^[^]\\.-[^\]]/.test(source.slice(index - 1));
-    if (isNamedClass || isOddRange || twoMeanings.test(token)) return { why: `RE2 reads ${token} in another way` };
+    if (isNamedClass || isOddRange || ambiguousToken.test(token)) return { why: `RE2 reads ${token} in another way` };
     result += translateToken(token, isInClass);
     if (token === ']') isInClass = false;
     else if (token.startsWith('[')) isInClass = true;
@@ -89,6 +89,6 @@ function translateToken(token: string, isInClass: boolean): string {
   if (token === '.' && !isInClass) return anyInLine;
   if (/^\\u./.test(token)) return String.raw`\x{${token.slice(2)}}`;
   if (!/^\\[sS]$/.test(token)) return token;
-  const ranges = token.endsWith('s') ? spaces : others;
+  const ranges = token.endsWith('s') ? spaces : nonSpaces;
   return isInClass ? ranges : `[${ranges}]`;
 }

@@ -130,8 +130,8 @@ function payForResult(result: unknown, counter: StepCounter): unknown {
   return result;
 }
 
-function countSearch({ value, variables, facts }: RuleMessage, most: number): number {
-  return failureSteps + countParts(facts === undefined ? [value, variables] : [value, variables, facts], most);
+function countSearch({ value, variables, facts }: RuleMessage, stepsMax: number): number {
+  return failureSteps + countParts(facts === undefined ? [value, variables] : [value, variables, facts], stepsMax);
 }
 
 /** Applies `toReadable` to the values of a message. Returns the same message if cel-js can read all of them. */
@@ -139,9 +139,14 @@ function toReadableMessage(message: RuleMessage): RuleMessage {
   const value = toReadable(message.value);
   const variables = Object.entries(message.variables ?? {}).map(([name, one]) => [name, toReadable(one)] as const);
   const isSame = value === message.value && variables.every(([name, one]) => one === message.variables?.[name]);
-  const facts = toReadable(message.facts);
-  if (isSame && facts === message.facts) return message;
-  return { ...message, value, variables: Object.fromEntries(variables), facts: hasFields(facts) ? facts : undefined };
+  const attributes = toReadable(message.facts);
+  if (isSame && attributes === message.facts) return message;
+  return {
+    ...message,
+    value,
+    variables: Object.fromEntries(variables),
+    facts: hasFields(attributes) ? attributes : undefined,
+  };
 }
 
 function toContext(message: RuleMessage, clock: WallClock): Record<string, unknown> {

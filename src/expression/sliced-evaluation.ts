@@ -31,7 +31,7 @@ export interface SlicedExpression {
 }
 
 /** With a hard limit, an evaluation fails after `stepsMax` times this factor. */
-const totalTimes = 100;
+const totalStepsFactor = 100;
 /** A slice has `stepsMax` divided by this many steps. */
 const slicesInStepsMax = 20;
 
@@ -69,7 +69,7 @@ class Failure {
 }
 
 /** Saved state of an AST node: its outcome if it has finished, or else the value of `#bytes` when it started. */
-type Left = { readonly outcome: unknown } | { readonly startBytes: number };
+type SavedNode = { readonly outcome: unknown } | { readonly startBytes: number };
 
 /**
  * One evaluation of an expression that can pause, so that long work does not block the event loop.
@@ -92,13 +92,13 @@ export class SlicedEvaluation implements StepCounter {
    * Node states saved by the previous slice. Each is removed when its node is resumed, so the map is empty once new
    * work starts.
    */
-  readonly #left = new Map<ASTNode, Left>();
+  readonly #savedNodes = new Map<ASTNode, SavedNode>();
   /** Progress of the loops that have started and not finished. */
   readonly #loops = new Map<Loop, LoopState>();
   #refusal: ClusterError | undefined;
   /** Steps used by all slices so far. */
-  #used = 0;
-  /** The value of `#used` above which this slice ends. Undefined until the slice reaches its first new node. */
+  #usedSteps = 0;
+  /** The value of `#usedSteps` above which this slice ends. Undefined until the slice reaches its first new node. */
   #sliceEnd: number | undefined;
   /** Cost of the latest charged operation, from which the size of its result is estimated. */
   #lastCost = 0;
@@ -125,7 +125,7 @@ export class SlicedEvaluation implements StepCounter {
       if (meter.isHard) this.#refuse(`more than ${this.capacity} steps for one function, operator or result`);
       meter.warn?.();
     }
-    this.#used += steps;
+    this.#usedSteps += steps;
     this.#lastCost = steps;
   }
 
@@ -148,7 +148,7 @@ export class SlicedEvaluation implements StepCounter {
 
   *#runIn(environment: Environment, context: Record<string, unknown>): Sliced<unknown> {
     const { text, meter } = this.#expression;
-    const totalMax = meter.isHard ? meter.stepsMax * totalTimes : Infinity;
+    const totalMax = meter.isHard ? meter.stepsMax * totalStepsFactor : Infinity;
     const parsed = parseWith(environment, text, undefined, (root) => this.#prepare(root));
     for (;;) {
       this.#sliceEnd = undefined;
@@ -157,13 +157,13 @@ export class SlicedEvaluation implements StepCounter {
       } catch (error) {
         if (error !== halt || this.#refusal !== undefined) throw error;
         const ended = this.#endedNodes.slice(0, this.#endedCount);
-        for (const [at, node] of ended.entries()) this.#left.set(node, { outcome: this.#outcomes[at] });
+        for (const [at, node] of ended.entries()) this.#savedNodes.set(node, { outcome: this.#outcomes[at] });
         // cel-js passes the root through its evaluator only in the first slice.
-        this.#left.delete(parsed.ast);
+        this.#savedNodes.delete(parsed.ast);
       } finally {
         this.#endedCount = 0;
       }
-      if (this.#used > totalMax) this.#refuse(`more than ${totalMax} steps`);
+      if (this.#usedSteps > totalMax) this.#refuse(`more than ${totalMax} steps`);
       yield;
     }
   }
@@ -186,24 +186,24 @@ export class SlicedEvaluation implements StepCounter {
 
   #runNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
     const op: string = node.op;
-    this.#used += nodeSteps;
+    this.#usedSteps += nodeSteps;
     // These nodes give the same value when evaluated again, so their outcomes are not saved.
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
-    if (this.#left.size > 0) return this.#resumeNode(evaluator, node, context);
+    if (this.#savedNodes.size > 0) return this.#resumeNode(evaluator, node, context);
     // A slice is counted from its first new node, because the way down to that node may take more steps than a slice
     // has.
-    this.#sliceEnd ??= this.#used + this.capacity / slicesInStepsMax;
-    if (this.#used > this.#sliceEnd) throw halt;
+    this.#sliceEnd ??= this.#usedSteps + this.capacity / slicesInStepsMax;
+    if (this.#usedSteps > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
   }
 
   /** Replays a node on the way down to where the previous slice paused. */
   #resumeNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
-    const left = this.#left.get(node) ?? { startBytes: this.#bytes };
-    this.#left.delete(node);
-    return 'startBytes' in left
-      ? this.#evaluate(evaluator, node, context, left.startBytes)
-      : this.#end(node, left.outcome);
+    const saved = this.#savedNodes.get(node) ?? { startBytes: this.#bytes };
+    this.#savedNodes.delete(node);
+    return 'startBytes' in saved
+      ? this.#evaluate(evaluator, node, context, saved.startBytes)
+      : this.#finishNode(node, saved.outcome);
   }
 
   #evaluate(evaluator: Evaluator, node: ASTNode, context: unknown, startBytes: number): unknown {
@@ -216,17 +216,17 @@ export class SlicedEvaluation implements StepCounter {
       else this.#weigh(node, outcome);
     } catch (error) {
       if (error === halt) {
-        this.#left.set(node, { startBytes });
+        this.#savedNodes.set(node, { startBytes });
         throw error;
       }
       outcome = new Failure(error);
       this.#bytes = startBytes;
     }
     this.#endedCount = count;
-    return this.#end(node, outcome);
+    return this.#finishNode(node, outcome);
   }
 
-  #end(node: ASTNode, outcome: unknown): unknown {
+  #finishNode(node: ASTNode, outcome: unknown): unknown {
     this.#endedNodes[this.#endedCount] = node;
     this.#outcomes[this.#endedCount++] = outcome;
     if (typeof outcome === 'object' && outcome instanceof Failure) throw outcome.error;
@@ -295,7 +295,7 @@ export class SlicedEvaluation implements StepCounter {
       const isText = typeof payload === 'string' || payload instanceof Uint8Array;
       if (!isText || payload.length < this.capacity / slicesInStepsMax) return handle(values, second, third, fourth);
       const { length } = payload;
-      if (reading === undefined) this.#used += length;
+      if (reading === undefined) this.#usedSteps += length;
       const next = (reading ??= readJsonInSlices(payload)).next();
       if (next.done !== true) throw halt;
       reading = undefined;

@@ -1,6 +1,6 @@
 import { ClusterError } from '../base/errors.js';
-import { findTopicFault, topicSegment } from '../base/topic.js';
-import type { PlacedText, ReportFault, RuleMessage, RuleValue } from './api.js';
+import { findTopicError, topicSegment } from '../base/topic.js';
+import type { SourceText, ReportError, RuleMessage, RuleValue } from './api.js';
 import type { ExpressionCompiler } from './expression-compiler.js';
 
 /**
@@ -10,69 +10,69 @@ import type { ExpressionCompiler } from './expression-compiler.js';
  */
 export class TemplateCompiler {
   readonly #expressions: ExpressionCompiler;
-  readonly #report: ReportFault;
+  readonly #report: ReportError;
 
-  constructor(expressions: ExpressionCompiler, report: ReportFault) {
+  constructor(expressions: ExpressionCompiler, report: ReportError) {
     this.#expressions = expressions;
     this.#report = report;
   }
 
   /** Compiles the template of a topic to publish on. The parts outside the braces are validated at compile time. */
-  compileTopic(placed: PlacedText): RuleValue<string> | undefined {
-    const pieces = this.#pieces(placed);
-    if (pieces === undefined) return undefined;
-    const sample = pieces.map((piece) => (typeof piece === 'string' ? piece : 'x')).join('');
-    const fault = findTopicFault(sample);
-    if (fault !== undefined) {
-      this.#report(placed.place(0), 'a topic', `${JSON.stringify(placed.text)}: ${fault}`);
+  compileTopic(placed: SourceText): RuleValue<string> | undefined {
+    const parts = this.#parse(placed);
+    if (parts === undefined) return undefined;
+    const sample = parts.map((part) => (typeof part === 'string' ? part : 'x')).join('');
+    const error = findTopicError(sample);
+    if (error !== undefined) {
+      this.#report(placed.place(0), 'a topic', `${JSON.stringify(placed.text)}: ${error}`);
       return undefined;
     }
-    return join(pieces, topicSegment);
+    return join(parts, topicSegment);
   }
 
   /** Compiles the template of any other string, such as a device id. */
-  compileText(placed: PlacedText, escape = (text: string): string => text): RuleValue<string> | undefined {
-    const pieces = this.#pieces(placed);
-    return pieces === undefined ? undefined : join(pieces, escape);
+  compileText(placed: SourceText, escape = (text: string): string => text): RuleValue<string> | undefined {
+    const parts = this.#parse(placed);
+    return parts === undefined ? undefined : join(parts, escape);
   }
 
-  #pieces(placed: PlacedText): readonly Piece[] | undefined {
-    const pieces: Piece[] = [];
+  #parse(placed: SourceText): readonly TemplatePart[] | undefined {
+    const parts: TemplatePart[] = [];
     const { text } = placed;
     let isCorrect = true;
     for (const match of text.matchAll(/([^{}]+)|\{([^{}]*)\}|[{}]/g)) {
       const [all, plain, inner] = match;
       const start = match.index + 1;
-      if (plain !== undefined) pieces.push(plain);
+      if (plain !== undefined) parts.push(plain);
       else if (inner === undefined) {
         this.#report(placed.place(match.index), 'an expression in braces, such as {device}', `a lone ${all}`);
         isCorrect = false;
       } else {
         const expression = this.#expressions.compile({ text: inner, place: (offset) => placed.place(start + offset) });
         if (expression === undefined) isCorrect = false;
-        else pieces.push({ text: inner, expression });
+        else parts.push({ text: inner, expression });
       }
     }
-    return isCorrect ? pieces : undefined;
+    return isCorrect ? parts : undefined;
   }
 }
 
-type Piece = string | { readonly text: string; readonly expression: RuleValue };
+type TemplatePart = string | { readonly text: string; readonly expression: RuleValue };
 
-function join(pieces: readonly Piece[], escape: (text: string) => string): RuleValue<string> {
+function join(parts: readonly TemplatePart[], escape: (text: string) => string): RuleValue<string> {
   return (message) => {
     let joined = '';
-    for (const piece of pieces) joined += typeof piece === 'string' ? piece : escape(toText(piece, message));
+    for (const part of parts) joined += typeof part === 'string' ? part : escape(partToString(part, message));
     return joined;
   };
 }
 
-function toText(piece: Exclude<Piece, string>, message: RuleMessage): string {
-  const value = piece.expression(message);
+function partToString(part: Exclude<TemplatePart, string>, message: RuleMessage): string {
+  const value = part.expression(message);
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   throw new ClusterError(
     'handler-failed',
-    `{${piece.text}} gives ${value === null ? 'null' : typeof value}, not a string or number`,
+    `{${part.text}} gives ${value === null ? 'null' : typeof value}, not a string or number`,
   );
 }

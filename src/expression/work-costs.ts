@@ -8,10 +8,10 @@ import { functionCosts } from './function-costs.js';
 import { type Fields, isFields } from './plain-values.js';
 import { ownTimeMethods } from './zone-functions.js';
 
-/** Returns the steps that a call costs. Counting may stop above `most`. The receiver of a method is the first value. */
-export type CallCost = (values: readonly unknown[], most: number) => number;
-/** Returns the steps that a binary operator costs. Counting may stop above `most`. */
-export type OperatorCost = (left: unknown, right: unknown, most: number) => number;
+/** Returns the steps that a call costs. Counting may stop above `stepsMax`. The receiver of a method is the first value. */
+export type CallCost = (values: readonly unknown[], stepsMax: number) => number;
+/** Returns the steps that a binary operator costs. Counting may stop above `stepsMax`. */
+export type OperatorCost = (left: unknown, right: unknown, stepsMax: number) => number;
 
 /** Cost of evaluating one AST node: a name, a constant or an operator. */
 export const nodeSteps = 4;
@@ -34,39 +34,39 @@ const depthMax = 64;
 
 /**
  * Returns the steps for visiting all parts of a value. A part that is referenced twice counts twice. Counting stops
- * soon after `most`.
+ * soon after `stepsMax`.
  */
-export function countParts(value: unknown, most: number, depth = 0): number {
+export function countParts(value: unknown, stepsMax: number, depth = 0): number {
   if (typeof value === 'string') return 0.25 + value.length / copiedPerStep;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 0.25;
-  if (Array.isArray(value)) return 2 + countItems(value, most, depth + 1);
-  if (isFields(value)) return 2 + countFields(value, most, depth + 1);
+  if (Array.isArray(value)) return 2 + countItems(value, stepsMax, depth + 1);
+  if (isFields(value)) return 2 + countFields(value, stepsMax, depth + 1);
   if (ArrayBuffer.isView(value)) return 2 + value.byteLength / copiedPerStep;
-  if (value instanceof Optional) return 2 + countParts(value.orValue(null), most, depth + 1);
+  if (value instanceof Optional) return 2 + countParts(value.orValue(null), stepsMax, depth + 1);
   if (!(value instanceof Map || value instanceof Set)) return 10;
   // A `Map` costs more, because it is converted to an object.
   const own = value.size * (value instanceof Map ? 25 : 1);
-  return own > most ? own : 2 + own + countItems([...value.values()], most - own, depth + 1);
+  return own > stepsMax ? own : 2 + own + countItems([...value.values()], stepsMax - own, depth + 1);
 }
 
-function countItems(items: readonly unknown[], most: number, depth: number): number {
+function countItems(items: readonly unknown[], stepsMax: number, depth: number): number {
   let steps = items.length / 4;
-  for (let at = 0; at < items.length && steps <= most; at += 1) {
+  for (let at = 0; at < items.length && steps <= stepsMax; at += 1) {
     const item = items[at];
-    if (typeof item !== 'number') steps += countParts(item, most - steps, depth);
+    if (typeof item !== 'number') steps += countParts(item, stepsMax - steps, depth);
   }
   return steps;
 }
 
 /** Uses `for...in`, in which V8 reads each field without a lookup. */
-function countFields(fields: Fields, most: number, depth: number): number {
+function countFields(fields: Fields, stepsMax: number, depth: number): number {
   let steps = 0;
   let count = 0;
   for (const name in fields) {
     count += 1;
     steps += count > narrowFieldsMax ? 1.5 * wideFieldSteps : 1.25;
-    if (typeof fields[name] !== 'number') steps += countParts(fields[name], most - steps, depth);
-    if (steps > most) break;
+    if (typeof fields[name] !== 'number') steps += countParts(fields[name], stepsMax - steps, depth);
+    if (steps > stepsMax) break;
   }
   return steps;
 }
@@ -102,12 +102,12 @@ const countLinear = (value: unknown): number =>
 /**
  * Cost of `==` and `!=`. A comparison stops at the end of the smaller value, so the larger one is not counted in full.
  */
-function countEquality(left: unknown, right: unknown, most: number): number {
+function countEquality(left: unknown, right: unknown, stepsMax: number): number {
   if (typeof left !== 'object' || typeof right !== 'object') return countOrder(left, right);
   if (left === null || right === null || left === right) return 0;
-  for (let bound = 1000; ; bound = Math.min(most, bound * 32)) {
+  for (let bound = 1000; ; bound = Math.min(stepsMax, bound * 32)) {
     const steps = Math.min(countParts(left, bound), countParts(right, bound));
-    if (steps <= bound || bound >= most) return 2 * steps + countListing(left) + countListing(right);
+    if (steps <= bound || bound >= stepsMax) return 2 * steps + countListing(left) + countListing(right);
   }
 }
 
@@ -123,7 +123,7 @@ export const operatorCosts: ReadonlyMap<string, OperatorCost> = new Map<string, 
   ['!=', countEquality],
   ...['<', '<=', '>', '>='].map((sign) => [sign, countOrder] as const),
   ['+', (left, right) => countLinear(left) + countLinear(right)],
-  ['in', (item, list, most) => (lengthOf(list) === 0 ? 0 : lengthOf(list) * (0.25 + countParts(item, most)))],
+  ['in', (item, list, stepsMax) => (lengthOf(list) === 0 ? 0 : lengthOf(list) * (0.25 + countParts(item, stepsMax)))],
   ['[]', (list) => (list instanceof Set ? list.size : 0)],
 ]);
 
@@ -133,16 +133,16 @@ const callSteps = 12;
  * The default cost of a call: converting the arguments to plain data visits all of them. It also applies to
  * user-defined functions, whose own running time is unknown.
  */
-const visitAll: CallCost = (values, most) => callSteps + countItems(values, most, 0);
+const visitAll: CallCost = (values, stepsMax) => callSteps + countItems(values, stepsMax, 0);
 
 const forEachPart =
   (steps: number): CallCost =>
-  (values, most) =>
-    visitAll(values, most) + lengthOf(values[0]) * steps;
+  (values, stepsMax) =>
+    visitAll(values, stepsMax) + lengthOf(values[0]) * steps;
 
-const asForTenant = (name: string, times: number): CallCost => {
+const scaledTenantCost = (name: string, factor: number): CallCost => {
   const cost = must(functionCosts.get(name), 'the cost of a function');
-  return (values, most) => visitAll(values, most) + cost(values) * times;
+  return (values, stepsMax) => visitAll(values, stepsMax) + cost(values) * factor;
 };
 
 const named = (names: string, cost: CallCost): [string, CallCost][] => names.split(' ').map((name) => [name, cost]);
@@ -165,19 +165,19 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ['json', forEachPart(1)],
   ['matchesPattern', forEachPart(4)],
   ['fromHex', forEachPart(6)],
-  ['inPolygon', (values, most) => visitAll(values, most) + lengthOf(values[2]) * 15],
+  ['inPolygon', (values, stepsMax) => visitAll(values, stepsMax) + lengthOf(values[2]) * 15],
   ['toMap', ([names]) => callSteps + lengthOf(names) * (lengthOf(names) > narrowFieldsMax ? 100 : 10)],
   ...named('merge without', ([left, right]) => 100 + 6 * (countListing(left) + countListing(right))),
   ['lastIndexOf', ([text, part]) => callSteps + lengthOf(text) * (0.1 + lengthOf(part) / 200)],
-  ['join', (values, most) => asForTenant('join', 1)(values, most) + 3 * lengthOf(values[0])],
-  ...['valueAt', 'duration', 'timestampOfAnyForm'].map((name) => [name, asForTenant(name, 1)] as const),
-  ['isoTime', asForTenant('isoTime', 3)],
-  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', asForTenant('getDate', 3)),
-  ...named('getHours getMinutes getSeconds getMilliseconds', asForTenant('getDate', 3)),
-  ...named(ownTimeMethods.join(' '), asForTenant('getDate', 3)),
+  ['join', (values, stepsMax) => scaledTenantCost('join', 1)(values, stepsMax) + 3 * lengthOf(values[0])],
+  ...['valueAt', 'duration', 'timestampOfAnyForm'].map((name) => [name, scaledTenantCost(name, 1)] as const),
+  ['isoTime', scaledTenantCost('isoTime', 3)],
+  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', scaledTenantCost('getDate', 3)),
+  ...named('getHours getMinutes getSeconds getMilliseconds', scaledTenantCost('getDate', 3)),
+  ...named(ownTimeMethods.join(' '), scaledTenantCost('getDate', 3)),
 ]);
 
-/** Returns the cost of a function. `isOwn` means that a user-defined function has this name. */
-export function findCallCost(name: string, isOwn: boolean): CallCost {
-  return (isOwn ? undefined : callCosts.get(name)) ?? visitAll;
+/** Returns the cost of a function. `isUserDefined` means that a user-defined function has this name. */
+export function findCallCost(name: string, isUserDefined: boolean): CallCost {
+  return (isUserDefined ? undefined : callCosts.get(name)) ?? visitAll;
 }

@@ -13,7 +13,7 @@ export interface StepCounter {
 }
 
 /** An evaluation that ran out of steps, and can be run again in slices. */
-export interface Unfinished {
+export interface UnfinishedEvaluation {
   readonly expression: object;
   /**
    * Evaluates the expression again in slices, and runs `prepare` on its value. The resulting function returns the value
@@ -22,7 +22,7 @@ export interface Unfinished {
   readonly finish: (prepare?: (value: unknown) => Sliced<void>) => Sliced<() => unknown>;
 }
 
-/** Results of `Unfinished.finish`, by expression. */
+/** Results of `UnfinishedEvaluation.finish`, by expression. */
 export type KnownResults = ReadonlyMap<object, () => unknown>;
 
 /**
@@ -53,7 +53,7 @@ export class WorkMeter implements StepCounter {
   /** Steps used in the current span. */
   used = 0;
   /** The first evaluation that ran out of steps since `openRepeatable`. */
-  unfinished: Unfinished | undefined = undefined;
+  unfinished: UnfinishedEvaluation | undefined = undefined;
   /** Results from earlier attempts at the repeatable work. Their expressions are not evaluated again. */
   known: KnownResults | undefined = undefined;
   /** Steps allowed in the current span. `Infinity` after a soft limit was exceeded. */
@@ -112,7 +112,7 @@ export class WorkMeter implements StepCounter {
    * Returns the error for an evaluation that ran out of steps. In repeatable work, it records `unfinished` and returns
    * `halt`.
    */
-  toError(text: string, unfinished: Unfinished): ClusterError {
+  toError(text: string, unfinished: UnfinishedEvaluation): ClusterError {
     if (this.#span !== 'repeatable') return toTooLarge(text, `more than ${this.stepsMax} steps without a pause`);
     this.unfinished ??= unfinished;
     return halt;

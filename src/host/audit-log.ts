@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/logger.js';
-import { toOwnText } from '../base/tenant-names.js';
+import { stripTenantPrefixes } from '../base/tenant-names.js';
 import { type AuditEntry, type AuditHost, type AuditKind, AuditStore } from './audit-store.js';
 import { type AuditSubject, subjectPartMax } from './operations/audit-rule.js';
 import { LimitedLog } from '../base/limited-log.js';
@@ -45,8 +45,14 @@ export class AuditLog {
   }
 
   record({ subject, account, ...given }: AuditChange, kind: AuditKind = 'other'): void {
-    const subjects = typeof subject === 'string' ? [cut(subject)] : subject.map((one) => cut(one, subjectPartMax));
-    const [user, from, action, result] = [cut(given.user), cut(given.from), cut(given.action), cut(given.result)];
+    const subjects =
+      typeof subject === 'string' ? [truncate(subject)] : subject.map((one) => truncate(one, subjectPartMax));
+    const [user, from, action, result] = [
+      truncate(given.user),
+      truncate(given.from),
+      truncate(given.action),
+      truncate(given.result),
+    ];
     const owner = this.#node.parts.access.findTenantOf(account ?? given.user);
     // The devices of a tenant that is being removed keep trying to log in, and their entries must not delay the
     // removal.
@@ -80,7 +86,7 @@ export class AuditLog {
     return this.#store
       .list()
       .filter((one) => tenant === undefined || one.tenant === tenant)
-      .map(({ entry }) => (tenant === undefined ? entry : toOwnEntry(tenant, entry)))
+      .map(({ entry }) => (tenant === undefined ? entry : toTenantEntry(tenant, entry)))
       .filter(({ user, action, subject, result }) =>
         [user, action, subject, result].some((text) => text.includes(search)),
       )
@@ -103,12 +109,17 @@ export class AuditLog {
 }
 
 /** Converts an entry to the tenant's view. The revision is removed, because it counts the commits of all tenants. */
-function toOwnEntry(tenant: string, entry: AuditEntry): AuditEntry {
-  const subject = toOwnText(tenant, entry.subject.replace(/^revision \d+: /, ''));
-  return { ...entry, user: toOwnText(tenant, entry.user), subject, result: toOwnText(tenant, entry.result) };
+function toTenantEntry(tenant: string, entry: AuditEntry): AuditEntry {
+  const subject = stripTenantPrefixes(tenant, entry.subject.replace(/^revision \d+: /, ''));
+  return {
+    ...entry,
+    user: stripTenantPrefixes(tenant, entry.user),
+    subject,
+    result: stripTenantPrefixes(tenant, entry.result),
+  };
 }
 
 /** Truncates a string. The result is copied, because a slice would keep the long original in memory. */
-function cut(text: string, most = charactersMax): string {
-  return text.length > most ? [...text.slice(0, most).split(''), '…'].join('') : text;
+function truncate(text: string, lengthMax = charactersMax): string {
+  return text.length > lengthMax ? [...text.slice(0, lengthMax).split(''), '…'].join('') : text;
 }

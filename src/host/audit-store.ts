@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../base/clock.js';
 import { readField } from '../base/errors.js';
-import { FaultLog } from '../base/fault-log.js';
+import { WarningLog } from '../base/fault-log.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateChange, StateStore } from '../io/storage/state-store.js';
 import type { HostNode } from './host-node.js';
@@ -51,8 +51,8 @@ export class AuditStore {
   readonly #node: AuditHost;
   readonly #entriesMax: number;
   readonly #state: StateStore | undefined;
-  readonly #faults: FaultLog;
-  readonly #kept: Readonly<Record<AuditKind, NumberedEntry[]>> = { administration: [], other: [] };
+  readonly #errorLog: WarningLog;
+  readonly #entries: Readonly<Record<AuditKind, NumberedEntry[]>> = { administration: [], other: [] };
   readonly #unwritten = new Map<string, NumberedEntry>();
   #cancelTimer: CancelTimer | undefined;
 
@@ -61,18 +61,18 @@ export class AuditStore {
     this.#node = node;
     this.#entriesMax = entriesMax;
     this.#state = storage?.state;
-    this.#faults = new FaultLog(clock, logger);
+    this.#errorLog = new WarningLog(clock, logger);
     if (storage === undefined) return;
     for (const [key, bytes] of storage.state.table(table).entries()) this.#load(key, bytes);
-    for (const kept of Object.values(this.#kept)) kept.sort((left, right) => left.sequence - right.sequence);
+    for (const entries of Object.values(this.#entries)) entries.sort((left, right) => left.sequence - right.sequence);
     node.parts.onStop('audit log', async () => this.#write());
   }
 
   /** Never throws, because the audited change has already happened. */
   add(entry: AuditEntry, kind: AuditKind, tenant: string | undefined): void {
-    const kept = this.#kept[kind];
-    const numbered = { sequence: (kept.at(-1)?.sequence ?? -1) + 1, entry, tenant };
-    if (kept.push(numbered) > this.#entriesMax) kept.shift();
+    const entries = this.#entries[kind];
+    const numbered = { sequence: (entries.at(-1)?.sequence ?? -1) + 1, entry, tenant };
+    if (entries.push(numbered) > this.#entriesMax) entries.shift();
     if (this.#state === undefined) return;
     this.#unwritten.set(this.#toKey(kind, numbered), numbered);
     if (kind === 'administration' || this.#node.state !== 'running') return this.#write();
@@ -82,7 +82,7 @@ export class AuditStore {
   }
 
   list(): readonly Omit<NumberedEntry, 'sequence'>[] {
-    return [...this.#kept.other, ...this.#kept.administration];
+    return [...this.#entries.other, ...this.#entries.administration];
   }
 
   /**
@@ -90,14 +90,14 @@ export class AuditStore {
    */
   async disown(tenant: string): Promise<void> {
     for (const kind of ['administration', 'other'] as const) {
-      const kept = this.#kept[kind];
-      for (const [at, one] of kept.entries()) {
+      const entries = this.#entries[kind];
+      for (const [at, one] of entries.entries()) {
         if (one.tenant !== tenant) continue;
         const next = { ...one, tenant: undefined };
         // Write to disk before updating memory, so that a retry after a failure finds the entry again.
         this.#state?.write([toChange(this.#toKey(kind, next), next)], 'exempt');
         this.#unwritten.delete(this.#toKey(kind, next));
-        kept[at] = next;
+        entries[at] = next;
       }
     }
     await this.#state?.stored();
@@ -109,9 +109,9 @@ export class AuditStore {
 
   #load(key: string, bytes: Uint8Array): void {
     try {
-      this.#kept[key.startsWith('administration/') ? 'administration' : 'other'].push(readEntry(bytes));
+      this.#entries[key.startsWith('administration/') ? 'administration' : 'other'].push(readEntry(bytes));
     } catch (error) {
-      this.#faults.warn('a stored audit entry cannot be read, and is left out: check the disk', '', { key, error });
+      this.#errorLog.warn('a stored audit entry cannot be read, and is left out: check the disk', '', { key, error });
     }
   }
 
@@ -125,7 +125,7 @@ export class AuditStore {
       this.#state?.write(changes, 'exempt');
       this.#unwritten.clear();
     } catch (error) {
-      this.#faults.warn('audit entries were not stored, so a restart would lose them: check the disk', '', { error });
+      this.#errorLog.warn('audit entries were not stored, so a restart would lose them: check the disk', '', { error });
     }
   }
 }

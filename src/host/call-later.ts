@@ -5,10 +5,10 @@ type WithAsyncMethods<Name extends string> = Readonly<Record<Name, (...input: ne
  * Creates proxy methods that await `load` and then call the method of the same name, so that a feature's `api` loads no
  * code until it is used.
  */
-export function callLater<Name extends string, Target extends WithAsyncMethods<Name>>(
+export function createLazyMethods<Name extends string, Target extends WithAsyncMethods<Name>>(
   load: () => Promise<Target>,
   names: readonly Name[],
 ): Pick<Target, Name>;
-export function callLater(load: () => Promise<WithAsyncMethods<string>>, names: readonly string[]): object {
+export function createLazyMethods(load: () => Promise<WithAsyncMethods<string>>, names: readonly string[]): object {
   return Object.fromEntries(names.map((name) => [name, async (...input: never[]) => (await load())[name]?.(...input)]));
 }

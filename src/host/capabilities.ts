@@ -15,7 +15,7 @@ type Candidate = { readonly node: string } | { readonly name: string };
 /** Says whether one candidate has a capability. */
 export type Capability<One> = (one: One) => boolean;
 
-interface Hellos {
+interface LinkLookup {
   findLink(name: string): { readonly peer: { readonly capabilities: ReadonlySet<string> } } | undefined;
 }
 
@@ -24,7 +24,7 @@ const none: readonly string[] = [];
 /**
  * Returns the node names of the candidates without the capability, in their order. Allocates nothing if all have it.
  */
-export function findLacking<One extends Candidate>(
+export function findMissingCapability<One extends Candidate>(
   all: readonly One[],
   has: Capability<NoInfer<One>>,
 ): readonly string[] {
@@ -54,7 +54,7 @@ export function byMethod(method: string): Capability<{ readonly service: { reado
  * which includes this node.
  */
 export function byHello(
-  links: Hellos,
+  links: LinkLookup,
   capability: string,
   unlinked: 'capable' | 'lacking',
 ): Capability<{ readonly name: string }> {

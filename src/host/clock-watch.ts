@@ -6,10 +6,10 @@ import { after, type Clock } from '../base/clock.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import { Alarm } from '../base/time/alarm.js';
 import { clockChecks, majorityMs, readMachineMs } from '../base/time/cautious-time.js';
-import { ClockCheck, type ClockFault, farMs, lagMsMax, probationMs } from '../base/time/clock-check.js';
+import { ClockCheck, type ClockError, farJumpMs, lagMsMax, probationMs } from '../base/time/clock-check.js';
 import { nextOnGrid } from '../base/time/grid.js';
 import { clockMetrics } from './clock-metrics.js';
-import { type Concern, concernsOf } from './concerns.js';
+import { type Concern, healthOf } from './concerns.js';
 import type { NodeEnvironment } from './environment.js';
 import type { FeatureHost } from './feature.js';
 
@@ -24,9 +24,9 @@ export const clockTable = 'clock';
  */
 const machinesMax = 4;
 /** Poll interval while the clock seems correct. */
-const calmMs = 600_000;
+const pollIntervalMs = 600_000;
 /** Poll interval while the clock is suspect or a response is missing. Also the timeout of a time request. */
-const soonMs = 5000;
+const retryMs = 5000;
 const remedy = 'check the time on all machines, and run NTP on them';
 
 type WatchParts = Pick<NodeEnvironment, 'clock' | 'logger' | 'metrics' | 'isTimeFake'>;
@@ -45,7 +45,7 @@ export class ClockWatch {
   /** The wall time and its uncertainty, as last written to disk. */
   #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
   /** Kind of the clock error at the last `#report`, so that only changes are logged. */
-  #reportedKind: ClockFault['kind'] | undefined;
+  #reportedKind: ClockError['kind'] | undefined;
   #isStopped = false;
 
   /** The node's storage MUST be open, and none of its logs may be open yet. */
@@ -55,7 +55,7 @@ export class ClockWatch {
     this.#parts = parts;
     this.#clock = clock.background ?? clock;
     const machine = { now: () => clock.now(), wallMs: () => readMachineMs(clock) };
-    this.#alarm = new Alarm(this.#clock, () => this.#round());
+    this.#alarm = new Alarm(this.#clock, () => this.#poll());
     this.#check = new ClockCheck(machine, isTimeFake, () => this.#alarm.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
     const [wallMs = 0, believedMs = 0, nextMs = 0, servedMs] = stored;
@@ -66,12 +66,12 @@ export class ClockWatch {
   /** @param address - The address of this node. */
   start(links: Links, address: string): void {
     this.#cluster = { links, machine: addressToMachine(address) };
-    links.serve('clock', (incoming) => this.#answer(incoming));
+    links.serve('clock', (incoming) => this.#respond(incoming));
     links.listen(({ kind, link }) => {
-      if (kind === 'up' && link.peer.role === 'peer' && this.#choose().includes(link)) this.#ask(link);
+      if (kind === 'up' && link.peer.role === 'peer' && this.#chooseLinks().includes(link)) this.#requestTime(link);
     });
-    concernsOf(this.#host).addCheck(() => this.#findConcerns(), 'clock');
-    this.#round();
+    healthOf(this.#host).addCheck(() => this.#findWarnings(), 'clock');
+    this.#poll();
   }
 
   /** The storage of the node MUST still be open. */
@@ -81,21 +81,21 @@ export class ClockWatch {
     this.#alarm.stop();
   }
 
-  #round(): void {
-    for (const link of this.#choose()) this.#ask(link);
+  #poll(): void {
+    for (const link of this.#chooseLinks()) this.#requestTime(link);
     this.#store(false);
     this.#report();
-    this.#alarm.set(nextOnGrid(this.#clock, calmMs));
+    this.#alarm.set(nextOnGrid(this.#clock, pollIntervalMs));
   }
 
   /**
    * Chooses the links to poll, one per machine. Nodes on the same machine share a clock, so they cannot confirm each
    * other.
    */
-  #choose(): readonly Link[] {
+  #chooseLinks(): readonly Link[] {
     const chosen = new Map<string, Link>();
-    const able = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
-    for (const link of able.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
+    const capable = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
+    for (const link of capable.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
       const machine = addressToMachine(link.peer.address);
       const isNew = link.peer.role === 'peer' && machine !== this.#cluster?.machine && !chosen.has(machine);
       if (isNew && chosen.size < machinesMax) chosen.set(machine, link);
@@ -103,20 +103,24 @@ export class ClockWatch {
     return [...chosen.values()];
   }
 
-  #ask({ peer: { name, address } }: Link): void {
+  #requestTime({ peer: { name, address } }: Link): void {
     const clock = this.#clock;
-    const askedAt = clock.now();
-    this.#cluster?.links.exchange({ name, address, kind: 'clock', data: emptyBytes, timeoutMs: soonMs }, (answer) => {
-      if (this.#isStopped) return;
-      const [wallMs] = bytesToTimes(answer);
-      // After a pause of this process, a stale response can arrive before its timeout fires.
-      if (wallMs === undefined || clock.now() - askedAt > soonMs) return this.#alarm.set(after(clock.now(), soonMs));
-      this.#check.recordVote(addressToMachine(address), wallMs);
-      this.#report();
-    });
+    const requestedAt = clock.now();
+    this.#cluster?.links.exchange(
+      { name, address, kind: 'clock', data: emptyBytes, timeoutMs: retryMs },
+      (response) => {
+        if (this.#isStopped) return;
+        const [wallMs] = bytesToTimes(response);
+        // After a pause of this process, a stale response can arrive before its timeout fires.
+        if (wallMs === undefined || clock.now() - requestedAt > retryMs)
+          return this.#alarm.set(after(clock.now(), retryMs));
+        this.#check.recordVote(addressToMachine(address), wallMs);
+        this.#report();
+      },
+    );
   }
 
-  #answer({ stream, interaction }: IncomingStream): StreamSink {
+  #respond({ stream, interaction }: IncomingStream): StreamSink {
     const { clock } = this.#parts;
     if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([readMachineMs(clock)]));
     else stream.fail(streamErrorCodes.rejected, emptyBytes);
@@ -130,13 +134,13 @@ export class ClockWatch {
   #store(isLast: boolean): void {
     if (this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
-    const doubtMs = wallMs - believedMs;
-    const stored = this.#stored ?? { wallMs: -Infinity, doubtMs };
-    const isRecent = Math.abs(wallMs - stored.wallMs) < (doubtMs === 0 ? probationMs : calmMs);
-    if (isRecent && Math.abs(doubtMs - stored.doubtMs) < soonMs && !isLast) return;
+    const uncertaintyMs = wallMs - believedMs;
+    const stored = this.#stored ?? { wallMs: -Infinity, doubtMs: uncertaintyMs };
+    const isRecent = Math.abs(wallMs - stored.wallMs) < (uncertaintyMs === 0 ? probationMs : pollIntervalMs);
+    if (isRecent && Math.abs(uncertaintyMs - stored.doubtMs) < retryMs && !isLast) return;
     try {
       this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
-      this.#stored = { wallMs, doubtMs };
+      this.#stored = { wallMs, doubtMs: uncertaintyMs };
     } catch (error) {
       // The storage reports its own errors. An older stored time only makes the next start more cautious.
       this.#parts.logger.debug('the time was not stored', { error });
@@ -147,34 +151,34 @@ export class ClockWatch {
    * Returns the clock error if it needs an operator. A machine that was off for a weekend, or was alone and suspended
    * overnight, does not.
    */
-  #findFault(): ClockFault | undefined {
+  #findClockError(): ClockError | undefined {
     const { fault } = this.#check;
     if (fault === undefined || fault.aheadMs < 0) return fault;
-    if (fault.kind === 'downtime' && fault.aheadMs <= farMs) return undefined;
-    return fault.kind === 'jumped' && fault.aheadMs <= lagMsMax && this.#choose().length === 0 ? undefined : fault;
+    if (fault.kind === 'downtime' && fault.aheadMs <= farJumpMs) return undefined;
+    return fault.kind === 'jumped' && fault.aheadMs <= lagMsMax && this.#chooseLinks().length === 0 ? undefined : fault;
   }
 
-  #findConcerns(): readonly Concern[] {
-    const fault = this.#findFault();
-    if (fault === undefined) return [];
-    const message = `${describeFault(fault)}. ${describeEffects(fault, this.#parts.clock)}`;
+  #findWarnings(): readonly Concern[] {
+    const clockError = this.#findClockError();
+    if (clockError === undefined) return [];
+    const message = `${describeClockError(clockError)}. ${describeEffects(clockError, this.#parts.clock)}`;
     return [{ kind: 'at-risk', subject: `clock of node ${this.#host.name}`, message, remedy }];
   }
 
   #report(): void {
     const { logger, metrics } = this.#parts;
-    const fault = this.#findFault();
-    if (fault !== undefined) this.#alarm.set(after(this.#clock.now(), soonMs));
-    const isNew = fault?.kind !== this.#reportedKind;
-    this.#reportedKind = fault?.kind;
-    clockMetrics.error.in(metrics).set(Math.round((fault?.aheadMs ?? 0) / 1000));
-    if (fault === undefined || !isNew) return;
+    const clockError = this.#findClockError();
+    if (clockError !== undefined) this.#alarm.set(after(this.#clock.now(), retryMs));
+    const isNew = clockError?.kind !== this.#reportedKind;
+    this.#reportedKind = clockError?.kind;
+    clockMetrics.error.in(metrics).set(Math.round((clockError?.aheadMs ?? 0) / 1000));
+    if (clockError === undefined || !isNew) return;
     // A resume from suspend is indistinguishable from a jump, so a jump is only logged as info.
-    logger[fault.kind === 'jumped' ? 'info' : 'warn'](`this clock may be wrong: ${remedy}`, { ...fault });
+    logger[clockError.kind === 'jumped' ? 'info' : 'warn'](`this clock may be wrong: ${remedy}`, { ...clockError });
   }
 }
 
-function describeFault({ kind, aheadMs }: ClockFault): string {
+function describeClockError({ kind, aheadMs }: ClockError): string {
   const minutes = Math.round(Math.abs(aheadMs) / 60_000);
   const amount = minutes < 2880 ? `${minutes} min` : `${Math.round(minutes / 1440)} days`;
   const distance = `it is ${amount} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
@@ -182,7 +186,7 @@ function describeFault({ kind, aheadMs }: ClockFault): string {
   return `${distance} ${kind === 'outvoted' ? 'most machines' : 'the last time that the node knew'}`;
 }
 
-function describeEffects({ kind, aheadMs }: ClockFault, clock: Clock): string {
+function describeEffects({ kind, aheadMs }: ClockError, clock: Clock): string {
   const wallMs = clock.wallMs();
   if (readMachineMs(clock) - wallMs > lagMsMax) {
     const effect = 'The node stamps, plans and deletes by the earlier time';

@@ -66,22 +66,22 @@ export type HealthFinding = Concern | (Notice & { readonly kind: 'notice'; reado
 /** A finding with the name of its check. */
 export type CheckedFinding = HealthFinding & { readonly check: HealthCheck };
 
-type OpenConcern = RaisedConcern & { readonly check: HealthCheck };
+type OpenWarning = RaisedConcern & { readonly check: HealthCheck };
 
-const concernsMax = 200;
+const warningsMax = 200;
 const charactersMax = 500;
 
 /**
  * Collects everything that is wrong on a node. `status`, the console, the log and the metric all read from here, so a
  * health check needs to know none of them.
  */
-export class Concerns {
+export class NodeHealth {
   readonly #clock: { wallMs(): number };
   /** Raised warnings by kind and subject. Each kind has its own limit, so that many risks cannot evict a loss. */
-  readonly #open: Readonly<Record<Concern['kind'], BoundedMap<string, OpenConcern>>> = {
-    stopped: new BoundedMap(concernsMax),
-    lost: new BoundedMap(concernsMax),
-    'at-risk': new BoundedMap(concernsMax),
+  readonly #open: Readonly<Record<Concern['kind'], BoundedMap<string, OpenWarning>>> = {
+    stopped: new BoundedMap(warningsMax),
+    lost: new BoundedMap(warningsMax),
+    'at-risk': new BoundedMap(warningsMax),
   };
 
   readonly #checks = new Map<() => readonly HealthFinding[], HealthCheck>();
@@ -94,11 +94,11 @@ export class Concerns {
   }
 
   /** Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
-  raise(concern: Concern & { readonly check?: HealthCheck }): () => void {
-    const { kind, subject, check = 'data' } = concern;
+  raise(warning: Concern & { readonly check?: HealthCheck }): () => void {
+    const { kind, subject, check = 'data' } = warning;
     const open = this.#open[kind];
     const sinceMs = open.get(subject)?.sinceMs ?? this.#clock.wallMs();
-    const raised = { ...concern, message: concern.message.slice(0, charactersMax), sinceMs, check };
+    const raised = { ...warning, message: warning.message.slice(0, charactersMax), sinceMs, check };
     open.set(subject, raised);
     return () => {
       if (open.get(subject) === raised) open.delete(subject);
@@ -107,7 +107,7 @@ export class Concerns {
 
   /** Returns the raised warnings: the newest 200 of each kind, with `stopped` first. */
   list(): readonly RaisedConcern[] {
-    return this.#listRaised().map((concern) => toRaised(concern, concern.sinceMs));
+    return this.#listRaised().map((warning) => toRaised(warning, warning.sinceMs));
   }
 
   /**
@@ -129,18 +129,18 @@ export class Concerns {
       // A status report has separate fields for notices and failed resources.
       .flatMap((one) => (one.kind === 'notice' || one.check === 'resource' ? [] : one))
       .toSorted((left, right) => Number(left.tenant !== undefined) - Number(right.tenant !== undefined))
-      .slice(0, concernsMax)
-      .map((concern) => toRaised(concern, this.#foundAtMs.get(concern.subject) ?? nowMs));
+      .slice(0, warningsMax)
+      .map((warning) => toRaised(warning, this.#foundAtMs.get(warning.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));
     const all = [...this.list(), ...found];
-    return Object.keys(this.#open).flatMap((kind) => all.filter((concern) => concern.kind === kind));
+    return Object.keys(this.#open).flatMap((kind) => all.filter((warning) => warning.kind === kind));
   }
 
   /** The first 200 notices of the checks. */
   notices(): readonly Notice[] {
     return this.#runChecks()
       .filter(({ kind }) => kind === 'notice')
-      .slice(0, concernsMax)
+      .slice(0, warningsMax)
       .map(({ subject, message, remedy }) => ({ subject, message, remedy }));
   }
 
@@ -157,13 +157,13 @@ export class Concerns {
   /** The first 200 single points of failure, followed by an entry that counts the rest. */
   weakPoints(): readonly WeakPoint[] {
     const all = this.#findWeakPoints();
-    if (all.length <= concernsMax) return all;
-    const message = `${all.length - concernsMax} are not listed`;
-    return [...all.slice(0, concernsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
+    if (all.length <= warningsMax) return all;
+    const message = `${all.length - warningsMax} are not listed`;
+    return [...all.slice(0, warningsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
   }
 
-  #listRaised(): readonly OpenConcern[] {
-    return Object.values(this.#open).flatMap((open) => Array.from(open, ([, concern]) => concern));
+  #listRaised(): readonly OpenWarning[] {
+    return Object.values(this.#open).flatMap((open) => Array.from(open, ([, warning]) => warning));
   }
 
   #runChecks(): readonly CheckedFinding[] {
@@ -208,4 +208,4 @@ export function listNames(names: readonly string[]): string {
 }
 
 /** The warnings of a node, for `scalebus status` and the console. */
-export const concernsOf = perNode('concerns', (host) => new Concerns(host.parts.clock));
+export const healthOf = perNode('concerns', (host) => new NodeHealth(host.parts.clock));

@@ -2,28 +2,28 @@ import { readField } from '../base/errors.js';
 import type { HostNode } from './host-node.js';
 import { hostOf } from './host-of.js';
 
-/** The values of the node option `copies` that turn replication on. */
-export type Copies = 2 | 3;
+/** The values of the node option `factor` that turn replication on. */
+export type ReplicationFactor = 2 | 3;
 
 /**
- * All values of the node option `copies`. With any of them, an acknowledgement waits for the sinks. With 1, data is
+ * All values of the node option `factor`. With any of them, an acknowledgement waits for the sinks. With 1, data is
  * stored as it is without the option.
  */
-export type CopiesOption = 1 | Copies;
+export type ReplicationOption = 1 | ReplicationFactor;
 
-/** The option `copies` of a node. */
-export function copiesOptionOf(node: Pick<HostNode, 'parts'>): CopiesOption | undefined {
-  const copies = readField(hostOf(node).options, 'copies');
-  return copies === 1 || copies === 2 || copies === 3 ? copies : undefined;
+/** The option `factor` of a node. */
+export function replicationOptionOf(node: Pick<HostNode, 'parts'>): ReplicationOption | undefined {
+  const factor = readField(hostOf(node).options, 'copies');
+  return factor === 1 || factor === 2 || factor === 3 ? factor : undefined;
 }
 
 /**
  * The replication factor of a node: the default for all data that it defines or stores. If undefined, each feature uses
  * its own default.
  */
-export function copiesOf(node: Pick<HostNode, 'parts'>): Copies | undefined {
-  const copies = copiesOptionOf(node);
-  return copies === 1 ? undefined : copies;
+export function replicationFactorOf(node: Pick<HostNode, 'parts'>): ReplicationFactor | undefined {
+  const factor = replicationOptionOf(node);
+  return factor === 1 ? undefined : factor;
 }
 
 /** The option `lingerMax` of a node. */

@@ -4,14 +4,14 @@ import { Listeners } from '../base/listeners.js';
 import type { Logger } from '../base/logger.js';
 import type { Cipher, Secrets } from '../base/secrets.js';
 import { bytesToText, textToBytes } from '../base/text.js';
-import type { Concerns } from './concerns.js';
+import type { NodeHealth } from './concerns.js';
 
 export interface DataKeysDeps {
   readonly nodeName: string;
   readonly secrets: Secrets;
   readonly cipher: Cipher;
   readonly logger: Logger;
-  readonly concerns: Pick<Concerns, 'raise'>;
+  readonly concerns: Pick<NodeHealth, 'raise'>;
 }
 
 /** A feature that stores secrets. */

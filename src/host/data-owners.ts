@@ -2,7 +2,7 @@
 import type { Clock } from '../base/clock.js';
 import { cautiousMs } from '../base/time/cautious-time.js';
 import { perNode } from './host-of.js';
-import type { KeptLimits } from './resource-kind.js';
+import type { RetentionLimits } from './resource-kind.js';
 
 /** Grace period: how long data stays on disk after a commit has discarded it. */
 export const graceMs = 86_400_000;
@@ -11,12 +11,12 @@ export const graceMs = 86_400_000;
 export const resourcesTable = 'resources';
 
 /** The grace period that starts when a commit makes a resource discard data. */
-export interface Grace {
+export interface GracePeriod {
   readonly id: string;
   readonly revision: number;
   readonly untilMs: number;
   /** The retention limits before the commit. If undefined, the data is purged, including that of earlier commits. */
-  readonly limits?: KeptLimits;
+  readonly limits?: RetentionLimits;
 }
 
 /** A period in which a resource did not exist. */
@@ -31,7 +31,7 @@ export interface Absence {
 export interface OwnerSource {
   /** False for the resources of a tenant that is being removed. */
   exists(id: string): boolean;
-  gracesOf(id: string): readonly Grace[];
+  gracesOf(id: string): readonly GracePeriod[];
   /** Returns the last rollback that changed the resource. `to` is the revision that it restored. */
   findRollback(id: string): { readonly revision: number; readonly atMs: number; readonly to: number } | undefined;
   /** Returns the periods in which the resource did not exist, oldest first. */
@@ -70,7 +70,7 @@ export class DataOwners {
   }
 
   /** Returns the unexpired grace periods of a resource, including purged ones. */
-  listGraces(id: string): readonly Grace[] {
+  listGraces(id: string): readonly GracePeriod[] {
     return this.source?.gracesOf(id).filter(({ untilMs }) => untilMs > cautiousMs(this.#clock)) ?? [];
   }
 
@@ -78,14 +78,14 @@ export class DataOwners {
    * Returns the widest retention limits among the grace periods of these resources. A store MUST retain the data that
    * they allow.
    */
-  findEarlierLimits(ids: readonly string[], place: 'disk' | 'database' = 'disk'): KeptLimits | undefined {
+  findEarlierLimits(ids: readonly string[], place: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
     if (ids.length === 0 || (place === 'disk' && this.isDiskLow())) return undefined;
     if (this.source === undefined) return this.#clock.now() < this.#unknownUntilMs ? {} : undefined;
     const all = ids
       .flatMap((id) => this.listGraces(id))
       .flatMap(({ limits }) => (limits === undefined ? [] : [limits]));
     if (all[0] === undefined) return undefined;
-    const widest = (name: string): number => all.reduce((most, one) => Math.max(most, one[name] ?? Infinity), 0);
+    const widest = (name: string): number => all.reduce((max, one) => Math.max(max, one[name] ?? Infinity), 0);
     return Object.fromEntries(Object.keys(all[0]).map((name) => [name, widest(name)]));
   }
 

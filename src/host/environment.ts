@@ -12,7 +12,7 @@ import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../base/process-facts.js';
 import type { Cipher, Scrypt, Secrets } from '../base/secrets.js';
 import type { DiskHeadroom, DiskSpeed } from '../io/storage/disk-watch.js';
-import type { FolderPause } from '../io/storage/snapshot-files.js';
+import type { DirectoryPause } from '../io/storage/snapshot-files.js';
 import type { DiskSpace } from '../io/storage/files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 import type { HeapReading } from '../cluster/access/heap-guard.js';
@@ -88,7 +88,7 @@ export interface NodeEnvironment {
 /** The storage of a node, with `close` to release it after the node has stopped. */
 export interface OpenStorage extends NodeStorage {
   /** Defined only for a data directory. */
-  readonly pause?: () => FolderPause;
+  readonly pause?: () => DirectoryPause;
   /** True while the disk is low on space. Defined only for a data directory. */
   readonly isLow?: () => boolean;
   /** Defined only for a data directory. */

@@ -88,7 +88,7 @@ export class GossipedMap<Entry> {
       if (kind === 'added' && isPeer && isIdle?.() !== true) void this.#compare(node);
     });
     await Promise.all(this.#findPeers().map((peer) => this.#compare(peer)));
-    this.#planRounds();
+    this.#scheduleRounds();
   }
 
   stop(): void {
@@ -102,8 +102,8 @@ export class GossipedMap<Entry> {
     const peers = this.#findPeers();
     const sent = Promise.allSettled(peers.map((node) => this.#parts.send(node, entry)));
     await this.take([entry]);
-    const answers = await sent;
-    return peers.filter((_peer, index) => answers[index]?.status === 'rejected');
+    const results = await sent;
+    return peers.filter((_peer, index) => results[index]?.status === 'rejected');
   }
 
   /** Merges entries. Resolves when they are in effect on this node and stored. */
@@ -111,17 +111,17 @@ export class GossipedMap<Entry> {
     const changes = entries.filter((entry) => this.#parts.merge(entry));
     if (changes.length === 0) return;
     for (const entry of changes) this.#unstored.set(this.#parts.keyOf(entry), entry);
-    this.#planRounds();
+    this.#scheduleRounds();
     await Promise.all([this.#parts.onChange(changes), this.#parts.needsDisk ? this.#store() : this.#storeOrWarn()]);
   }
 
   sweep(): void {
     for (const key of this.#parts.sweep()) this.#unstored.set(key, undefined);
     void this.#storeOrWarn();
-    this.#planRounds();
+    this.#scheduleRounds();
   }
 
-  #planRounds(): void {
+  #scheduleRounds(): void {
     if (this.#isStopped) return;
     if (this.#parts.isIdle?.() === true) {
       this.#cancelRounds?.();
@@ -160,7 +160,7 @@ export class GossipedMap<Entry> {
 
   #findPeers(): readonly string[] {
     const { service, method } = this.#parts.peers;
-    const able = this.#node.rpc.instances(service).filter((one) => method in one.service.methods);
-    return able.map(({ node }) => node).filter((node) => node !== this.#node.name);
+    const capable = this.#node.rpc.instances(service).filter((one) => method in one.service.methods);
+    return capable.map(({ node }) => node).filter((node) => node !== this.#node.name);
   }
 }

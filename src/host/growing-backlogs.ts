@@ -2,7 +2,7 @@ import { findTenant } from '../base/tenant-names.js';
 import type { HealthFinding } from './concerns.js';
 import type { Lag } from './lag.js';
 
-type Waiting = Omit<Lag, 'oldestMs'>;
+type QueueLength = Omit<Lag, 'oldestMs'>;
 
 /** The time between two calls of `sample`. */
 export const samplePeriodMs = 60_000;
@@ -20,7 +20,7 @@ export class GrowingBacklogs {
    * Takes a sample of the non-empty queues, each listed once, and returns the subjects of the growing ones. Tenant
    * queues are skipped, because they are the tenant's responsibility.
    */
-  sample(lags: readonly Waiting[]): ReadonlySet<string> {
+  sample(lags: readonly QueueLength[]): ReadonlySet<string> {
     const [earlier, growing] = [this.#seen, new Set<string>()];
     this.#seen = new Map();
     for (const lag of lags) {
@@ -55,6 +55,6 @@ export function backlogsToNotices(lags: readonly Lag[], growing: ReadonlySet<str
     }));
 }
 
-function subjectOf({ kind, name }: Waiting): string {
+function subjectOf({ kind, name }: QueueLength): string {
   return `backlog of ${kind} ${name}`;
 }

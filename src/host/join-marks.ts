@@ -15,7 +15,7 @@ type Mark = 'alone' | 'without-copies';
  * Marks a new data directory as `alone`. Call this before joining, so that the directory still counts as new after a
  * failed join.
  */
-export function markNewFolder(host: FeatureHost): void {
+export function markNewDirectory(host: FeatureHost): void {
   if (host.storage?.isNew === true && readField(host.options, 'copies') === undefined) setMark(host, 'alone', true);
 }
 

@@ -14,7 +14,7 @@ const lagMetrics = {
 const periodMs = 5000;
 
 /** Periodically exports the lags of a node as metrics, until the returned function is called. */
-export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
+export function exportLagMetrics(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
   if (metrics === noMetrics) return () => undefined;
   let shown: readonly Lag[] = [];
   let isStopped = false;

@@ -2,11 +2,11 @@ import type { CancelTimer, Clock } from '../base/clock.js';
 import type { Unlisten } from '../base/listeners.js';
 import { onGrid } from '../base/time/grid.js';
 import { endsInTime } from '../base/time/waiting.js';
-import { concernsOf, type HealthFinding } from './concerns.js';
+import { healthOf, type HealthFinding } from './concerns.js';
 import { backlogsToNotices, GrowingBacklogs, samplePeriodMs } from './growing-backlogs.js';
 import { type Lag, mergeLags } from './lag.js';
 import { perNode } from './host-of.js';
-import { showLags } from './lag-metrics.js';
+import { exportLagMetrics } from './lag-metrics.js';
 import type { Metrics } from '../io/metrics/api.js';
 
 /** The part of a lag that its source knows synchronously. */
@@ -17,7 +17,7 @@ export interface FoundLag extends Omit<Lag, 'oldestMs'> {
 
 const lagsMax = 100;
 /** Timeout for reading the ages, so that a hanging disk does not block `status`. */
-const readMs = 500;
+const readTimeoutMs = 500;
 
 /**
  * Collects the lags of the rules, bridges, histories, consumers and jobs of one node. The sources are only polled from
@@ -28,7 +28,7 @@ export class Lags {
   readonly #metrics: Metrics;
   readonly #sources = new Set<() => readonly FoundLag[]>();
   /** Stops the polling, which runs while there is at least one source. */
-  #hide: CancelTimer | undefined;
+  #stopPolling: CancelTimer | undefined;
   #notices: readonly HealthFinding[] = [];
 
   constructor({ clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics }) {
@@ -42,10 +42,10 @@ export class Lags {
   }
 
   add(find: () => readonly FoundLag[]): Unlisten {
-    if (this.#sources.size === 0) this.#hide = this.#show();
+    if (this.#sources.size === 0) this.#stopPolling = this.#startPolling();
     this.#sources.add(find);
     return () => {
-      if (this.#sources.delete(find) && this.#sources.size === 0) this.#hide?.();
+      if (this.#sources.delete(find) && this.#sources.size === 0) this.#stopPolling?.();
     };
   }
 
@@ -57,7 +57,7 @@ export class Lags {
     const ages = new Map<FoundLag, number>();
     const readings = longest.map(async (lag) => ages.set(lag, Math.max(0, Math.round(await lag.findOldestMs()))));
     // Failed reads are ignored, because the stream reports a failing disk itself.
-    await endsInTime(this.#clock, readMs, Promise.allSettled(readings));
+    await endsInTime(this.#clock, readTimeoutMs, Promise.allSettled(readings));
     return mergeLags(
       longest.map((lag) => ({ kind: lag.kind, name: lag.name, waiting: lag.waiting, oldestMs: ages.get(lag) ?? 0 })),
     );
@@ -67,7 +67,7 @@ export class Lags {
     return [...this.#sources].flatMap((find) => find()).filter(({ waiting }) => waiting > 0);
   }
 
-  #show(): CancelTimer {
+  #startPolling(): CancelTimer {
     this.#notices = [];
     const backlogs = new GrowingBacklogs();
     const sample = async (): Promise<void> => {
@@ -77,10 +77,10 @@ export class Lags {
       // Reading the ages costs disk I/O, so do it only if a backlog is growing.
       this.#notices = growing.size === 0 ? [] : backlogsToNotices(await this.list(), growing);
     };
-    const hide = showLags(this.#metrics, this.#clock, () => this.list());
+    const stopMetrics = exportLagMetrics(this.#metrics, this.#clock, () => this.list());
     const cancel = onGrid(this.#clock, samplePeriodMs, () => void sample());
     return () => {
-      hide();
+      stopMetrics();
       cancel();
     };
   }
@@ -89,6 +89,6 @@ export class Lags {
 /** The lags of a node, for `scalebus status`, the metrics and the console. */
 export const lagsOf = perNode('lags', (host) => {
   const lags = new Lags(host.parts);
-  concernsOf(host).addCheck(() => lags.notices, 'backlog');
+  healthOf(host).addCheck(() => lags.notices, 'backlog');
   return lags;
 });

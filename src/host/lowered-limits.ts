@@ -1,17 +1,17 @@
-import type { DataLoss, KeptLimits } from './resource-kind.js';
+import type { DataLoss, RetentionLimits } from './resource-kind.js';
 
 /**
  * Describes the data loss of a change that lowers retention limits. For each limit, `describe` says which data is
  * deleted at its new value.
  */
 export function limitsToLoss(
-  before: KeptLimits,
-  after: KeptLimits,
+  before: RetentionLimits,
+  after: RetentionLimits,
   describe: Readonly<Record<string, (limit: number) => string>>,
 ): DataLoss {
-  const texts = Object.entries(describe).flatMap(([name, toText]) => {
+  const descriptions = Object.entries(describe).flatMap(([name, toText]) => {
     const limit = after[name] ?? Infinity;
     return limit < (before[name] ?? Infinity) ? toText(limit) : [];
   });
-  return { texts, limits: before };
+  return { texts: descriptions, limits: before };
 }

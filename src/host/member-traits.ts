@@ -1,13 +1,13 @@
-import { traitMark } from '../cluster/link/api.js';
+import { traitPrefix } from '../cluster/link/api.js';
 import type { ClusterParts } from './cluster-parts.js';
 
 /**
  * Hello capability of a node with a data directory. Its table rows and services reveal this only later in its start.
  */
-export const folderCapability: string = `${traitMark}data-folder`;
+export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
 
 /** Hello capability of a node with replication (the option `copies`). */
-export const copiesCapability: string = `${traitMark}copies`;
+export const replicationCapability: string = `${traitPrefix}copies`;
 
 /** Capability: the node understands calls of keyed objects that carry headers. */
 export const objectHeadersCapability = 'object-headers-1';
@@ -25,8 +25,8 @@ export const jobStreamsCapability = 'job-streams-1';
 export function findStoringMembers({ membership, links }: Pick<ClusterParts, 'membership' | 'links'>): string[] {
   return membership.members().flatMap(({ name, epoch, status }) => {
     // With a fixed member list, absent members have epoch 0.
-    const isLiving = epoch > 0 && (status === 'alive' || status === 'suspect');
-    if (!isLiving || name === membership.self.name) return [];
-    return links.findLink(name)?.peer.capabilities.has(folderCapability) === false ? [] : [name];
+    const isLive = epoch > 0 && (status === 'alive' || status === 'suspect');
+    if (!isLive || name === membership.self.name) return [];
+    return links.findLink(name)?.peer.capabilities.has(dataDirectoryCapability) === false ? [] : [name];
   });
 }

@@ -1,5 +1,5 @@
 import { readField } from '../base/errors.js';
-import { concernsOf } from './concerns.js';
+import { healthOf } from './concerns.js';
 import { DataKeys } from './data-keys.js';
 import type { HostNode } from './host-node.js';
 import { perNode } from './host-of.js';
@@ -9,5 +9,5 @@ export const dataKeysOf: (node: Pick<HostNode, 'parts'>) => DataKeys = perNode('
   const { secrets, cipher, logger } = host.environment;
   const given = readField(host.options, 'dataKeys');
   const keys = Array.isArray(given) ? given.filter((key) => key instanceof Uint8Array) : [];
-  return new DataKeys({ nodeName: host.name, secrets, cipher, logger, concerns: concernsOf(host) }, keys);
+  return new DataKeys({ nodeName: host.name, secrets, cipher, logger, concerns: healthOf(host) }, keys);
 });

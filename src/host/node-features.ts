@@ -26,7 +26,7 @@ export class NodeFeatures<Options> {
   readonly #features: readonly OwnFeature<Options>[];
   readonly #starts = new Map<string, Promise<RunningFeature>>();
   readonly #running = new Map<string, RunningFeature>();
-  readonly #kept = new Map<string, unknown>();
+  readonly #singletons = new Map<string, unknown>();
   /** Features whose stop stage has been reached, whether or not they were started. */
   readonly #stopped = new Set<string>();
 
@@ -66,8 +66,8 @@ export class NodeFeatures<Options> {
 
   keep<Value>(name: string, create: () => Value): Value;
   keep(name: string, create: () => unknown): unknown {
-    if (!this.#kept.has(name)) this.#kept.set(name, create());
-    return this.#kept.get(name);
+    if (!this.#singletons.has(name)) this.#singletons.set(name, create());
+    return this.#singletons.get(name);
   }
 
   async createKinds(context: KindContext): Promise<ReadonlyMap<string, ResourceKind>> {

@@ -47,15 +47,15 @@ export class NodeStartup implements Startup {
 
   whenReady(): Promise<void> {
     return new Promise((resolve, reject) => {
-      const look = (): void => {
-        const fault = this.#findFault();
-        if (fault === undefined && this.parts().some(({ state }) => state === 'starting')) return;
+      const check = (): void => {
+        const error = this.#findError();
+        if (error === undefined && this.parts().some(({ state }) => state === 'starting')) return;
         unlisten();
-        if (fault === undefined) resolve();
-        else reject(fault);
+        if (error === undefined) resolve();
+        else reject(error);
       };
-      const unlisten = this.#changes.add(look);
-      look();
+      const unlisten = this.#changes.add(check);
+      check();
     });
   }
 
@@ -69,7 +69,7 @@ export class NodeStartup implements Startup {
     this.#notify();
   }
 
-  #findFault(): ClusterError | undefined {
+  #findError(): ClusterError | undefined {
     if (this.#isStopped) return new ClusterError('stopped', 'the node has stopped', { ran: false });
     const failed = this.parts().find(({ state }) => state === 'failed');
     return failed && new ClusterError('unavailable', `${failed.name} did not start: ${failed.reason ?? ''}`);

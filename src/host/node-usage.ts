@@ -2,7 +2,7 @@ import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
 import { after } from '../base/clock.js';
 import { LimitedLog } from '../base/limited-log.js';
 import type { StateStore } from '../io/storage/state-store.js';
-import { concernsOf } from './concerns.js';
+import { healthOf } from './concerns.js';
 import { perNode } from './host-of.js';
 import { accessMetrics } from '../cluster/access/access-metrics.js';
 
@@ -19,13 +19,13 @@ const lossRemedy = 'raise the limit that the log names, or let the subscribers f
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
-  let hasConcern = false;
+  let hasWarning = false;
   const raise = ({ owner, why }: UsageRefusal): void => {
-    hasConcern = true;
-    const clear = concernsOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
+    hasWarning = true;
+    const clear = healthOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
-      hasConcern = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
-      if (hasConcern && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
+      hasWarning = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
+      if (hasWarning && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();
     };
     check();
@@ -34,13 +34,13 @@ export const usageOf = perNode('usage', (host): Usage => {
     const { limit, why } = refusal;
     accessMetrics.quotaRefusals.in(metrics, { limit }).add();
     log.warn('a client has reached a limit', { reason: why });
-    if (limit === 'heap' && !hasConcern) raise(refusal);
+    if (limit === 'heap' && !hasWarning) raise(refusal);
   };
   let lostCount = 0;
   const onLoss = (why: string): void => {
     lostCount += 1;
     const message = `acknowledged messages were dropped, ${lostCount} so far; the last one because ${why}`;
-    concernsOf(host).raise({
+    healthOf(host).raise({
       check: 'broker',
       kind: 'lost',
       subject: 'MQTT messages above a limit',
@@ -54,7 +54,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     accessMetrics.heapClosed.in(metrics).add();
     closedLog.warn(closedText, { login: nameOf(owner), remedy });
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
-    if (!hasConcern) raise({ owner, limit: 'heap', why });
+    if (!hasWarning) raise({ owner, limit: 'heap', why });
   };
   const readStore = (): StateStore['size'] => host.storage?.state.size;
   const usage = new Usage({ clock, readHeap, readMemory, readStore, watchHeap, onRefusal, onLoss, onClosed });

@@ -81,14 +81,14 @@ export interface DocumentChange {
 }
 
 /** Retention limits of stored data, by name. A missing limit means unlimited. */
-export type KeptLimits = Readonly<Record<string, number | undefined>>;
+export type RetentionLimits = Readonly<Record<string, number | undefined>>;
 
 /** The stored data that a change of a resource discards. */
 export interface DataLoss {
   /** Descriptions such as `readings older than 1d`. Empty if nothing is discarded. */
   readonly texts: readonly string[];
   /** The limits that still apply on disk during the grace period. If undefined, the data is deleted immediately. */
-  readonly limits?: KeptLimits | undefined;
+  readonly limits?: RetentionLimits | undefined;
 }
 
 /** How documents of one kind are checked and run. Each call has ten seconds. */

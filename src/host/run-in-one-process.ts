@@ -6,7 +6,7 @@ import { errorText, readField, withoutCode } from '../base/errors.js';
 import { createSerializer } from '../base/time/serializer.js';
 import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
-import { lockFolder } from '../io/nodejs/folder-lock.js';
+import { lockDirectory } from '../io/nodejs/folder-lock.js';
 
 /** Describes a resource that, for some documents, may run in only one process of a machine. */
 export interface OneProcessOptions {
@@ -41,9 +41,9 @@ class LockedResource implements RunningResource {
   #running: RunningResource | undefined;
   #unlock: (() => Promise<void>) | undefined;
   /** The document to start once the lock is acquired. Set only while another process holds the lock. */
-  #waiting: ResourceDocument | undefined;
+  #pendingDocument: ResourceDocument | undefined;
   #cancelRetry: CancelTimer | undefined;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
 
   constructor(parts: Parts, options: OneProcessOptions) {
     this.#parts = parts;
@@ -51,12 +51,12 @@ class LockedResource implements RunningResource {
   }
 
   update(document: ResourceDocument): Promise<void> {
-    return this.#inTurn(() => this.#apply(document));
+    return this.#serialize(() => this.#apply(document));
   }
 
   stop(reason: Parameters<RunningResource['stop']>[0]): Promise<void> {
-    return this.#inTurn(async () => {
-      this.#waiting = undefined;
+    return this.#serialize(async () => {
+      this.#pendingDocument = undefined;
       this.#cancelRetry?.();
       await this.#running?.stop(reason);
       await this.#release();
@@ -69,7 +69,7 @@ class LockedResource implements RunningResource {
     if (needsLock(document) && !hadLock && !(await this.#lock(document.name))) {
       await this.#running?.stop('replaced');
       this.#running = undefined;
-      this.#waiting = document;
+      this.#pendingDocument = document;
       return this.#retryAfter(retryMs);
     }
     try {
@@ -79,16 +79,16 @@ class LockedResource implements RunningResource {
       if (!hadLock) await this.#release();
       throw error;
     }
-    this.#waiting = undefined;
+    this.#pendingDocument = undefined;
     if (!needsLock(document)) await this.#release();
   }
 
   async #lock(name: string): Promise<boolean> {
     // Hash the name, because the path of the lock's socket must be short.
-    const folder = join(this.#options.folder, createHash('sha256').update(name).digest('hex').slice(0, 8));
-    await mkdir(folder, { recursive: true });
+    const directory = join(this.#options.folder, createHash('sha256').update(name).digest('hex').slice(0, 8));
+    await mkdir(directory, { recursive: true });
     try {
-      this.#unlock = await lockFolder(folder);
+      this.#unlock = await lockDirectory(directory);
       return true;
     } catch (error) {
       if (readField(error, 'code') === 'in-use') return false;
@@ -104,11 +104,11 @@ class LockedResource implements RunningResource {
   #retryAfter(delayMs: number): void {
     const { clock } = this.#parts;
     this.#cancelRetry?.();
-    this.#cancelRetry = clock.setTimer(after(clock.now(), delayMs), () => void this.#inTurn(() => this.#retry()));
+    this.#cancelRetry = clock.setTimer(after(clock.now(), delayMs), () => void this.#serialize(() => this.#retry()));
   }
 
   async #retry(): Promise<void> {
-    const document = this.#waiting;
+    const document = this.#pendingDocument;
     if (document === undefined) return;
     try {
       await this.#apply(document);

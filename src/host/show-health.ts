@@ -1,7 +1,7 @@
 import type { Unlisten } from '../base/listeners.js';
 import { onGrid } from '../base/time/grid.js';
 import { keepUpdated } from '../io/metrics/metric-updates.js';
-import { type CheckedFinding, type Concerns, type HealthCheck, healthChecks, listNames } from './concerns.js';
+import { type CheckedFinding, type NodeHealth, type HealthCheck, healthChecks, listNames } from './concerns.js';
 import { healthMetrics } from './health-metrics.js';
 import type { HostParts } from './host-parts.js';
 
@@ -22,7 +22,7 @@ const periodsToWarn = 5;
 const lossAlertMs = 3_600_000;
 
 /** Exports the health findings of a node to its metric and its log, until the returned function is called. */
-export function showHealth(parts: Parts, concerns: Concerns): Unlisten {
+export function reportHealth(parts: Parts, health: NodeHealth): Unlisten {
   const seenAtMs = new WeakMap<CheckedFinding, number>();
   const isUrgent = (finding: CheckedFinding): boolean => {
     if (finding.kind !== 'lost') return finding.kind !== 'notice';
@@ -37,8 +37,8 @@ export function showHealth(parts: Parts, concerns: Concerns): Unlisten {
       healthMetrics.health.in(parts.metrics, { check }).set(level);
     }
   };
-  const stopMetric = keepUpdated(parts, healthAgeMaxMs, () => update(concerns.findings()));
-  const stopLog = logFindings(parts, concerns);
+  const stopMetric = keepUpdated(parts, healthAgeMaxMs, () => update(health.findings()));
+  const stopLog = logFindings(parts, health);
   return () => {
     stopMetric();
     stopLog();
@@ -46,7 +46,7 @@ export function showHealth(parts: Parts, concerns: Concerns): Unlisten {
   };
 }
 
-function logFindings({ clock, logger }: Parts, concerns: Concerns): Unlisten {
+function logFindings({ clock, logger }: Parts, health: NodeHealth): Unlisten {
   let earlier: readonly CheckedFinding[] = [];
   let periods = new Map<string, number>();
   // Logs one line per check, so that a thousand rules failing for the same cause share a line.
@@ -58,7 +58,7 @@ function logFindings({ clock, logger }: Parts, concerns: Concerns): Unlisten {
     logger[level](text, { subjects, reason: first.message, remedy: first.remedy });
   };
   return onGrid(clock, logPeriodMs, () => {
-    const findings = concerns.findings();
+    const findings = health.findings();
     periods = new Map(findings.map(keyOf).map((key) => [key, (periods.get(key) ?? -1) + 1]));
     for (const check of new Set([...earlier, ...findings].map((one) => one.check))) {
       const own = findings.filter((one) => one.check === check);

@@ -5,7 +5,7 @@ import type { ExtensionPoint } from './feature.js';
  * Removes one item of a tenant. It may be called repeatedly, concurrently on several nodes, and for an item that is
  * already gone. If it rejects, a later search finds the item again.
  */
-export type RemoveThing = () => unknown;
+export type RemoveItem = () => unknown;
 
 /**
  * Collects the items that a feature holds for tenants. `what` is a human-readable plural, such as `devices`. Items of
@@ -17,9 +17,9 @@ export interface TenantSearch {
   /** True if the search includes this owner's items, so that a `TenantPart` can skip work. */
   includes(tenant: string | undefined): boolean;
   /** Reports an item that only this node reports. Its `bytes` count toward the tenant's storage. */
-  own(what: string, tenant: string | undefined, remove: RemoveThing, bytes?: number): void;
+  own(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
   /** Reports an item that several nodes report, such as a registry key. Only one of them may pass its `bytes`. */
-  shared(what: string, tenant: string | undefined, remove: RemoveThing, bytes?: number): void;
+  shared(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
   /**
    * Marks the search as incomplete, with the reason why items may have been missed. The removal of a tenant does not
    * finish before a complete search.
@@ -40,7 +40,7 @@ export type TenantPart = (search: TenantSearch) => Promise<void>;
 export const tenantParts: ExtensionPoint<TenantPart> = { name: 'data of tenants' };
 
 /** The item type (`what`) that a usage report counts as the devices of a tenant. */
-export const devicesSort = 'devices';
+export const devicesItemType = 'devices';
 
 /** A quota of a tenant, and its current use. */
 export interface QuotaUse {

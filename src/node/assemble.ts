@@ -19,8 +19,8 @@ import { groupOnlyCapability } from '../cluster/bus/bypass-mark.js';
 import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
 import { clockCapability } from '../host/clock-watch.js';
 import {
-  copiesCapability,
-  folderCapability,
+  replicationCapability,
+  dataDirectoryCapability,
   jobStreamsCapability,
   objectHeadersCapability,
   partitionsCapability,
@@ -37,10 +37,10 @@ import type { Logger } from '../base/logger.js';
 import type { LaneCodec } from '../io/codec/api.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { Connection } from '../io/transport/connections.js';
-import { logBusFaults } from '../cluster/bus/bus-faults.js';
+import { logBusErrors } from '../cluster/bus/bus-faults.js';
 import type { NodeBusOptions } from '../cluster/bus/options.js';
 import { type NodeEnvironment, versionsOf } from '../host/environment.js';
-import { EarlyCallers } from './guests/early-callers.js';
+import { EarlyConnections } from './guests/early-callers.js';
 import { type NodePorts, openNodePorts } from './node-ports.js';
 import { createMembership, type NodeMembership } from './node-membership.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
@@ -85,7 +85,7 @@ export async function startParts(
 ): Promise<RunningParts> {
   const undo = new UndoStack();
   const { clock, random, logger, metrics } = environment;
-  const early = new EarlyCallers();
+  const early = new EarlyConnections();
   let accept = (connection: Connection): void => early.hold(connection);
   try {
     const ports = await openNodePorts(environment, options, (connection) => accept(connection));
@@ -132,7 +132,7 @@ export async function startParts(
       { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...forBus },
       options.bus,
     );
-    logBusFaults(bus, logger, metrics);
+    logBusErrors(bus, logger, metrics);
     const stopTelemetry = startTelemetry(bus, environment, options);
     await rpc.start();
     undo.push(() => rpc.stop());
@@ -290,8 +290,8 @@ function createLinks(
         jobStreamsCapability,
         `${labelCapability}${options.label}`,
         ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
-        ...(options.data === undefined ? [] : [folderCapability]),
-        ...(options.copies === undefined ? [] : [copiesCapability]),
+        ...(options.data === undefined ? [] : [dataDirectoryCapability]),
+        ...(options.copies === undefined ? [] : [replicationCapability]),
       ],
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),
@@ -333,6 +333,6 @@ async function findOwnAddress(
   { seeds }: ResolvedCoreOptions,
   { local }: NodePorts,
 ): Promise<string> {
-  const isEvery = local.host === '0.0.0.0' || local.host === '::';
-  return addressToText({ host: isEvery ? await environment.publicHost(seeds) : local.host, port: local.port });
+  const isWildcard = local.host === '0.0.0.0' || local.host === '::';
+  return addressToText({ host: isWildcard ? await environment.publicHost(seeds) : local.host, port: local.port });
 }

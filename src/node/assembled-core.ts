@@ -7,7 +7,7 @@ import { metricsToText } from '../io/metrics/metrics-text.js';
 import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { createOptionSources } from './core-environment.js';
 import type { CoreNode } from './core-node.js';
-import { acceptTexts } from './key-ring.js';
+import { acceptStringKeys } from './key-ring.js';
 import type { NodeHost } from './node-host.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 
@@ -75,7 +75,7 @@ export class AssembledCore<Options extends ResolvedCoreOptions> implements CoreN
 
   get keyRing(): CoreNode['keyRing'] {
     const ring = this.#host.running().membership.keyRing;
-    return ring === undefined ? undefined : acceptTexts(ring, (key) => resolveKey(key, createOptionSources()));
+    return ring === undefined ? undefined : acceptStringKeys(ring, (key) => resolveKey(key, createOptionSources()));
   }
 
   updateMetadata(metadata: Uint8Array): void {

@@ -1,5 +1,5 @@
 import type { ClusterParts } from '../host/cluster-parts.js';
-import type { Concerns } from '../host/concerns.js';
+import type { NodeHealth } from '../host/concerns.js';
 
 const remedy =
   'give it a valid certificate for its name from an authority in tls.ca, or stop it; until then brokers that start wait for it, and a backup fails';
@@ -7,9 +7,9 @@ const remedy =
 /**
  * Raises a warning for each member whose certificate this node rejects, until that member has a link, leaves or fails.
  */
-export function raiseCertificateConcerns(
+export function raiseCertificateWarnings(
   { links, membership }: Pick<ClusterParts, 'links' | 'membership'>,
-  concerns: Pick<Concerns, 'raise'>,
+  health: Pick<NodeHealth, 'raise'>,
 ): void {
   const open = new Map<string, () => void>();
   const clear = (name: string): void => {
@@ -27,7 +27,7 @@ export function raiseCertificateConcerns(
     const message = `${node} is a member but has no link, because ${cause}`;
     open.set(
       node,
-      concerns.raise({
+      health.raise({
         check: 'link',
         kind: 'at-risk',
         subject: `link from ${links.self.name} to ${node}`,

@@ -106,7 +106,7 @@ export class CertifiedGossip implements DatagramSocket {
       peer.account === undefined &&
       peer.name.startsWith(visitorPrefix)
     ) {
-      if (!this.#isNamed(peer.address)) this.#trust(peer.address, trustMs);
+      if (!this.#isDeclared(peer.address)) this.#trust(peer.address, trustMs);
     }
   }
 
@@ -115,14 +115,14 @@ export class CertifiedGossip implements DatagramSocket {
    * name resolves to it.
    */
   #isTrusted(address: string): boolean {
-    if (this.#isNamed(address)) return true;
+    if (this.#isDeclared(address)) return true;
     const now = this.#clock.now();
     for (const [named, untilMs] of this.#trustedUntil) if (now < untilMs && this.leadsTo(named, address)) return true;
     return false;
   }
 
   /** True if a node has declared exactly this address as its own, and the trust has not expired. */
-  #isNamed(address: string): boolean {
+  #isDeclared(address: string): boolean {
     return this.#clock.now() < (this.#trustedUntil.get(address) ?? -Infinity);
   }
 
@@ -133,23 +133,23 @@ export class CertifiedGossip implements DatagramSocket {
     return true;
   }
 
-  #hold(address: string, way: 'in' | 'out', retry: () => void): void {
+  #hold(address: string, direction: 'in' | 'out', retry: () => void): void {
     const held = this.#held.get(address);
     if (held !== undefined) {
       if (held.push(retry) > heldMax) held.shift();
-    } else if (this.#held.size < visitsMax[way] && this.#visited[way].take(address, this.#clock.now())) {
+    } else if (this.#held.size < visitsMax[direction] && this.#visited[direction].take(address, this.#clock.now())) {
       this.#held.set(address, [retry]);
-      void this.#visit(address, way);
+      void this.#visit(address, direction);
     }
   }
 
-  async #visit(address: string, way: 'in' | 'out'): Promise<void> {
+  async #visit(address: string, direction: 'in' | 'out'): Promise<void> {
     try {
       const link = await this.#visitor.dial(address);
       const own = link.peer.address;
       link.close('left');
-      if (way === 'out') this.#ownAddresses.set(address, own);
-      if (!this.#isNamed(own)) this.#trust(own, trustMs);
+      if (direction === 'out') this.#ownAddresses.set(address, own);
+      if (!this.#isDeclared(own)) this.#trust(own, trustMs);
     } catch (error) {
       // Debug level suffices: TLS warns about a wrong certificate, and membership warns about a seed that does not
       // respond.

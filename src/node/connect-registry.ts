@@ -13,7 +13,7 @@ import type { GuestOptions } from './guests/connect-guest.js';
 import { createGuestEnvironment } from './guest-environment.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { createNodeEnvironment, createOptionSources } from './node-environment.js';
-import { readProcessFacts } from '../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../io/nodejs/process-facts.js';
 import { resolveNodeOptions } from './options/node-options.js';
 import type { RegistryOptions } from '../state/registry/options.js';
 import { createRegistryId } from '../state/registry/start-embedded.js';
@@ -131,7 +131,7 @@ function refuseVoters(): never {
 }
 
 function describeGuest(): Pick<RegistryClientOptions, 'nodeName' | 'describe'> {
-  const facts = readProcessFacts('');
-  const nodeName = `${facts.hostName}-${facts.pid}`;
-  return { nodeName, describe: () => ({ ...facts, node: nodeName, host: '', port: 0 }) };
+  const processInfo = readProcessInfo('');
+  const nodeName = `${processInfo.hostName}-${processInfo.pid}`;
+  return { nodeName, describe: () => ({ ...processInfo, node: nodeName, host: '', port: 0 }) };
 }

@@ -11,7 +11,7 @@ import type { Connections } from '../io/transport/connections.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
-import { readFolderName } from '../io/nodejs/folder-name.js';
+import { readStoredNodeName } from '../io/nodejs/folder-name.js';
 import { listenExit } from '../io/nodejs/listen-exit.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { holdProcess, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';
@@ -108,8 +108,8 @@ function createConnections(
 
 function readHostTags(): Readonly<Record<string, string>> {
   const memoryGiB = (totalmem() / 2 ** 30).toFixed(1);
-  const facts = { name: hostname(), os: platform(), arch: arch(), cpus: String(availableParallelism()), memoryGiB };
-  const tags = Object.entries(facts).map(([name, value]) => [`${hostTagPrefix}${name}`, value] as const);
+  const hostInfo = { name: hostname(), os: platform(), arch: arch(), cpus: String(availableParallelism()), memoryGiB };
+  const tags = Object.entries(hostInfo).map(([name, value]) => [`${hostTagPrefix}${name}`, value] as const);
   return { ...Object.fromEntries(tags), [versionTag]: versionToText(ownVersion) };
 }
 
@@ -123,7 +123,7 @@ export function createOptionSources(): OptionSources {
   const secrets = new NodeSecrets();
   return {
     defaultName: (data) =>
-      (data === undefined ? undefined : readFolderName(data)) ??
+      (data === undefined ? undefined : readStoredNodeName(data)) ??
       `node-${Array.from(secrets.randomBytes(4), (byte) => byte.toString(16).padStart(2, '0')).join('')}`,
     readText: (file) => readFileSync(file, 'utf8'),
     hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),

@@ -47,8 +47,8 @@ export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
 function withoutFeatures(options: unknown): unknown {
   if (!isRecord(options)) return options;
   const names = Object.keys(featureOptions).filter((name) => name in options);
-  const wanted = names.find((name) => options[name] !== undefined && options[name] !== false);
-  if (wanted !== undefined) throw needsMainEntry(wanted);
+  const enabled = names.find((name) => options[name] !== undefined && options[name] !== false);
+  if (enabled !== undefined) throw needsMainEntry(enabled);
   if (names.length === 0) return options;
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
 }

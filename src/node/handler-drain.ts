@@ -59,7 +59,7 @@ export class HandlerDrain {
   /** The sources of running handlers. Undefined until `begin`. */
   #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
   #streams: StreamDrain | undefined;
-  #isCheckPlanned = false;
+  #isCheckScheduled = false;
   /** Number of calls to `hold` that have not been released. */
   #locks = 0;
 
@@ -89,7 +89,7 @@ export class HandlerDrain {
     return () => {
       this.#lateLocks.delete(lock);
       this.#locks -= 1;
-      this.#planCheck();
+      this.#scheduleCheck();
     };
   }
 
@@ -112,7 +112,7 @@ export class HandlerDrain {
    */
   async begin(parts: RunningParts, features: DrainedFeatures): Promise<void> {
     const clock = this.#clock;
-    const onProgress = (): void => this.#planCheck();
+    const onProgress = (): void => this.#scheduleCheck();
     const [calls, events] = [parts.rpc.drain(onProgress), parts.bus.drain(onProgress)];
     const consumers = consumersOf(parts.builtInBus);
     consumers.onProgress = onProgress;
@@ -234,11 +234,11 @@ export class HandlerDrain {
    * Schedules a re-evaluation of the pending waits. That counts all handlers, so it runs at most once per event loop
    * turn.
    */
-  #planCheck(): void {
-    if (this.#sources === undefined || this.#isCheckPlanned) return;
-    this.#isCheckPlanned = true;
+  #scheduleCheck(): void {
+    if (this.#sources === undefined || this.#isCheckScheduled) return;
+    this.#isCheckScheduled = true;
     this.#clock.afterTurn(() => {
-      this.#isCheckPlanned = false;
+      this.#isCheckScheduled = false;
       this.#changed.tell();
     });
   }

@@ -21,7 +21,7 @@ export interface KeyRing {
  * Wraps a ring of byte keys so that it also accepts strings. `toKey` converts a string in the same way as the option
  * `key`.
  */
-export function acceptTexts(ring: ByteKeyRing, toKey: (key: string | Uint8Array) => Uint8Array): KeyRing {
+export function acceptStringKeys(ring: ByteKeyRing, toKey: (key: string | Uint8Array) => Uint8Array): KeyRing {
   return {
     get keys() {
       return ring.keys;

@@ -27,8 +27,8 @@ function chooseStorage(
   if (data === undefined) return {};
   return {
     openStorage: async () => {
-      const { openFolderAt } = await import('../io/nodejs/node-storage.js');
-      return openFolderAt(data, parts);
+      const { openDataDirectoryAt } = await import('../io/nodejs/node-storage.js');
+      return openDataDirectoryAt(data, parts);
     },
   };
 }

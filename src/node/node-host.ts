@@ -13,7 +13,7 @@ import { after, type Clock } from '../base/clock.js';
 import { ClusterError, type ErrorCode, withoutCode } from '../base/errors.js';
 import { ClockWatch } from '../host/clock-watch.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
-import { concernsOf } from '../host/concerns.js';
+import { healthOf } from '../host/concerns.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
 import { documentKindsOf, type Feature, type FeatureHost, type RunningFeature } from '../host/feature.js';
 import type { NodeState } from '../host/host-node.js';
@@ -26,7 +26,7 @@ import { NodeStartup } from '../host/node-startup.js';
 import { usageOf } from '../host/node-usage.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
-import { raiseCertificateConcerns } from './certificate-concerns.js';
+import { raiseCertificateWarnings } from './certificate-concerns.js';
 import { guestContract } from './guests/guest-contract.js';
 import { serveGuests } from './guests/guest-service.js';
 import type { TopicMeter } from './guests/topic-meter.js';
@@ -35,7 +35,7 @@ import { TaggedMembers } from './member-tags.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import { watchEndedMembers } from './watch-ended-members.js';
 import { watchHealth } from './watch-health.js';
-import { markNewFolder } from '../host/join-marks.js';
+import { markNewDirectory } from '../host/join-marks.js';
 import { checkRestoredLabel } from '../host/restore-note.js';
 
 /**
@@ -249,14 +249,14 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       checkRestoredLabel(this.#storage?.state, this.options.label);
       this.#reportLoss(this.#storage?.loss);
       this.#clockWatch = new ClockWatch(this, this.environment);
-      markNewFolder(this);
+      markNewDirectory(this);
       const parts = await startParts(this.environment, this.options, this.stopRequested, usageOf(this));
       this.#parts = parts;
       this.#unwatchEnded = watchEndedMembers(parts, this.environment);
       this.#clockWatch.start(parts.links, parts.address);
-      parts.membership.listenError((fault) => this.#endReplaced(fault));
+      parts.membership.listenError((cause) => this.#stopReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
-      raiseCertificateConcerns(parts, concernsOf(this));
+      raiseCertificateWarnings(parts, healthOf(this));
       parts.guesses.listen(({ way, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
       });
@@ -268,7 +268,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await this.#abandon();
       this.#state = 'stopped';
       if (this.environment.hasSiblings?.() === true) throw withAdvice(error, workerAdvice);
-      throw this.options.data === undefined ? error : withAdvice(error, folderAdvice);
+      throw this.options.data === undefined ? error : withAdvice(error, dataDirectoryAdvice);
     }
     // The pending `stop()` shuts the parts down.
     if (this.stopRequested.cancelled)
@@ -279,7 +279,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   #reportRelayed(name: string, via: string): () => void {
-    return concernsOf(this).raise({
+    return healthOf(this).raise({
       check: 'link',
       kind: 'at-risk',
       subject: `link from ${this.name} to ${name}`,
@@ -290,7 +290,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   #reportLoss(loss: string | undefined): void {
     if (loss === undefined) return;
-    concernsOf(this).raise({
+    healthOf(this).raise({
       kind: 'lost',
       subject: `stored state of node ${this.name}`,
       message: `${loss}, so changes that no other node has are lost`,
@@ -306,7 +306,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     const steps = new StopSteps(logger);
     this.#meter?.stop();
     this.#meter = undefined;
-    await this.#features.stop(['first', 'work', 'storage', 'last'], this.#inTime(steps));
+    await this.#features.stop(['first', 'work', 'storage', 'last'], this.#withTimeout(steps));
     const parts = this.#parts;
     this.#parts = undefined;
     if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, logger)]);
@@ -321,10 +321,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
    * Stops this node because another one has taken its name. Otherwise calls and events for that name could reach either
    * node.
    */
-  #endReplaced(fault: ClusterError): void {
+  #stopReplaced(cause: ClusterError): void {
     const text = 'another node of the same name has started, so this node stops: give each node its own name';
-    this.environment.logger.error(text, { node: this.name, fault });
-    this.stopFor(withoutCode(fault.message));
+    this.environment.logger.error(text, { node: this.name, fault: cause });
+    this.stopFor(withoutCode(cause.message));
   }
 
   #drain(): Promise<void> {
@@ -404,7 +404,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       await this.#drain();
       await this.#stopModules();
       await steps.step('handlers', () => this.#finishHandlers());
-      await this.#features.stop(['work', 'storage', 'last'], this.#inTime(steps));
+      await this.#features.stop(['work', 'storage', 'last'], this.#withTimeout(steps));
       const end = { reason: this.#endReason, finishMs: this.#handlers.leftMs };
       if (parts !== undefined) await stopParts(parts, drainMs, logger, end);
     } finally {
@@ -419,7 +419,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     steps.assertAllEnded();
   }
 
-  #inTime(steps: StopSteps): StopStep {
+  #withTimeout(steps: StopSteps): StopStep {
     return (name, stop) => steps.step(name, () => this.#modules.stopInTime({ name, stop }));
   }
 
@@ -432,7 +432,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 type Advice = Readonly<Partial<Record<ErrorCode, string>>>;
 
 /** Advice for a node with a data directory. A user who gave no name does not expect the name to be taken. */
-const folderAdvice: Advice = {
+const dataDirectoryAdvice: Advice = {
   'name-taken': 'A node without a given name takes the one in its data directory, also if that directory is a copy',
 };
 
@@ -464,7 +464,7 @@ const settleMsMax = 1500;
  */
 async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
   const sources = [parts.links, parts.membership, parts.rpc, cancel];
-  const listens = sources.map((source) => (look: () => void) => source.listen(look));
+  const listens = sources.map((source) => (check: () => void) => source.listen(check));
   await waitUntil(clock, settleMsMax, () => cancel.cancelled || isSettled(parts), ...listens);
 }
 

@@ -25,9 +25,9 @@ export interface NodeMembership extends Membership {
   /** Whether `start()` waits for a link to this member. */
   isAwaited(member: Member): boolean;
   /** Calls the listener once, when another node has taken this node's name and this node must stop. */
-  listenError(listener: (fault: ClusterError) => void): Unlisten;
+  listenError(listener: (error: ClusterError) => void): Unlisten;
   /** Records proof that the process with this name and epoch has ended. See `PartitionWatch.markEnded`. */
-  markEnded(life: NodeId): void;
+  markEnded(nodeId: NodeId): void;
   /** Supplies the links, for probes that do not get through over UDP. */
   attachStreams(links: Links): void;
 }

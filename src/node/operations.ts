@@ -7,12 +7,21 @@ import { read } from '../config/read.js';
 import { toJson } from '../base/plain-json.js';
 import { ClusterError } from '../base/errors.js';
 import { normalizeTopic, parsePattern } from '../base/topic.js';
-import { defineCommand, defineGroup, type Work } from '../host/commands/command.js';
+import { defineCommand, defineGroup, type CommandRuntime } from '../host/commands/command.js';
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import { withVersions } from '../host/node-version.js';
-import { askEach, follow } from '../host/operations/ask-nodes.js';
-import { aboveZero, flag, names, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
+import { callEachNode, follow } from '../host/operations/ask-nodes.js';
+import {
+  positiveInteger,
+  flag,
+  names,
+  optional,
+  pairs,
+  required,
+  toggle,
+  unchecked,
+} from '../host/operations/inputs.js';
 import { itemEvents, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';
 import { countRows, limit } from '../host/operations/paging.js';
@@ -25,10 +34,10 @@ import { type GuestMessage, servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
 import { isSystemService, signEvent, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
-import type { OperationRequest, RightHolder } from '../host/operations/operation-request.js';
+import type { OperationRequest, PermissionHolder } from '../host/operations/operation-request.js';
 import { unchanged } from '../host/operations/tenant-call.js';
 import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
-import { levelChangeFields, levelDuration, levelQueryFields, wantedLevel } from './telemetry/log-level-fields.js';
+import { levelChangeFields, levelDuration, levelQueryFields, requestedLevel } from './telemetry/log-level-fields.js';
 import { withTrace } from '../host/operations/trace-headers.js';
 
 /** The result of `stats` when a summary is requested. */
@@ -49,7 +58,7 @@ const request = fields({
   ...event,
   timeoutMs: optional('time until it fails; 10s by default', duration({ min: 0 })),
 });
-const countMax = flag('--count <N>', 'stop after N events', aboveZero);
+const countMax = flag('--count <N>', 'stop after N events', positiveInteger);
 const share = number({ min: Number.MIN_VALUE, max: 1, defaultValue: 1, expected: 'a number above 0, up to 1' });
 
 /** The operations and commands for members, services and the bus. */
@@ -192,8 +201,8 @@ export const operations = [
     flags: fields({ all: flag('--all', 'print every response until the timeout', toggle) }),
     run: async (work, input) => {
       const { guest, timeoutMs } = work;
-      const asked = [input.topic, work.toValue(input.value), { timeoutMs }] as const;
-      await printEvents(work, input.all ? guest.requestMany(...asked) : [await guest.request(...asked)]);
+      const invocation = [input.topic, work.toValue(input.value), { timeoutMs }] as const;
+      await printEvents(work, input.all ? guest.requestMany(...invocation) : [await guest.request(...invocation)]);
     },
   }),
   defineCommand({
@@ -204,8 +213,8 @@ export const operations = [
       stream: flag('--stream', 'print each item of a stream', toggle),
     }),
     run: async ({ guest, terminal, timeoutMs, toValue }, { service, method, input, stream, ...at }) => {
-      const asked = [service, method, toValue(input), { timeoutMs, ...at }] as const;
-      for await (const item of stream ? guest.invokeStream(...asked) : [await guest.invoke(...asked)]) {
+      const invocation = [service, method, toValue(input), { timeoutMs, ...at }] as const;
+      for await (const item of stream ? guest.invokeStream(...invocation) : [await guest.invoke(...invocation)]) {
         terminal.line(toJson(item));
         if (terminal.signal.aborted) return;
       }
@@ -290,9 +299,9 @@ export const operations = [
     input: fields({ search: optional('a part of user, action, subject or result'), limit }),
     http: 'GET /api/audit',
     right: ['view', 'audit'],
-    answer: async ({ search = '', limit: wanted }, { node, options }) => {
-      const max = countRows(wanted);
-      const { answers, missing } = await askEach(node.rpc, nodeWires.audit, { search, limit: max + 1 }, options());
+    answer: async ({ search = '', limit: requested }, { node, options }) => {
+      const max = countRows(requested);
+      const { answers, missing } = await callEachNode(node.rpc, nodeWires.audit, { search, limit: max + 1 }, options());
       const rows = answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
       return { rows: rows.slice(0, max), hasMore: rows.length > max, missing };
     },
@@ -327,18 +336,18 @@ export const operations = [
     run: async (work, { level, durationMs, ...at }) => {
       await requireLogLevels(work);
       const change =
-        level === undefined ? undefined : { level: read(wantedLevel, level, { path: ['level'] }), durationMs };
-      const asked =
+        level === undefined ? undefined : { level: read(requestedLevel, level, { path: ['level'] }), durationMs };
+      const invocation =
         change === undefined
           ? work.call(nodeWires.logLevels, at)
           : work.call(nodeWires.setLogLevel, { ...change, ...at });
-      printLogLevels(work, await asked);
+      printLogLevels(work, await invocation);
     },
   }),
 ];
 
 async function printEvents(
-  { print }: Work,
+  { print }: CommandRuntime,
   events: AsyncIterable<BusEvent> | readonly BusEvent[],
   max?: number,
 ): Promise<void> {
@@ -359,7 +368,7 @@ function instanceToLine({ service, node, id }: ServiceInstance): string {
   return `${service.name}@${service.version} at ${node} (${id}): ${Object.keys(service.methods).join(' ')}`;
 }
 
-function mayRequest(input: { readonly topic: string }, caller: RightHolder): void {
+function mayRequest(input: { readonly topic: string }, caller: PermissionHolder): void {
   caller.require('request', normalizeTopic(input.topic));
 }
 
@@ -367,12 +376,12 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
   return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
-function withRetainer(given: GuestMessage, { principal }: RightHolder): GuestMessage {
+function withRetainer(given: GuestMessage, { principal }: PermissionHolder): GuestMessage {
   const message = fromClient(given);
   return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }
 
-function signed(message: GuestMessage, { name, principal }: RightHolder): GuestMessage {
+function signed(message: GuestMessage, { name, principal }: PermissionHolder): GuestMessage {
   return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }
 
@@ -394,7 +403,7 @@ async function* onlyReceived(
  * Throws unless the caller may join a group on these patterns. A group member takes events away from the other members,
  * so an event that it may not read would be lost.
  */
-function requireGroup(patterns: readonly string[], caller: RightHolder): void {
+function requireGroup(patterns: readonly string[], caller: PermissionHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
     // No permission names the segment `%`, so only a wildcard matches it, and only `**` matches both depths.

@@ -1,4 +1,4 @@
-import { findOwnEvent, toClusterPatterns, toOwnAnswer, toPublishedTopic } from '../cluster/access/tenant-bus.js';
+import { findOwnEvent, toClusterPatterns, toOwnMessage, toPublishedTopic } from '../cluster/access/tenant-bus.js';
 import type { BusEvent, Receipt } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { historyTag } from '../features/devices/legacy-routing.js';
@@ -17,7 +17,7 @@ export const publishOfTenant: TenantCall<GuestMessage, Receipt> = { input: toMes
 /** `request` and `requestMany` for a tenant. */
 export const requestOfTenant: TenantCall<GuestMessage, BusEvent> = {
   input: toMessage,
-  output: (answer, tenant) => toOwnAnswer(tenant, answer),
+  output: (response, tenant) => toOwnMessage(tenant, response),
 };
 
 /** `subscribe` for a tenant. */

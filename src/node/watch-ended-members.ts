@@ -6,8 +6,8 @@ import type { NodeId } from '../base/ids.js';
 import type { Unlisten } from '../base/listeners.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { NodeEnvironment } from '../host/environment.js';
-import { folderCapability } from '../host/member-traits.js';
-import { readProcessFacts } from '../io/nodejs/process-facts.js';
+import { dataDirectoryCapability } from '../host/member-traits.js';
+import { readProcessInfo } from '../io/nodejs/process-facts.js';
 import type { NodeMembership } from './node-membership.js';
 
 /**
@@ -20,13 +20,15 @@ export const ownAddressCapability = 'own-address';
 export function advertisesOwnSocket(
   advertise: string | undefined,
   local: Address,
-  facts?: { readonly addresses: readonly string[] },
+  processInfo?: { readonly addresses: readonly string[] },
 ): boolean {
   if (advertise === undefined) return true;
   const given = findAddress(advertise);
   if (given === undefined || given.port !== local.port) return false;
-  const isEvery = local.host === '0.0.0.0' || local.host === '::';
-  return isEvery ? (facts ?? readProcessFacts(given.host)).addresses.includes(given.host) : given.host === local.host;
+  const isWildcard = local.host === '0.0.0.0' || local.host === '::';
+  return isWildcard
+    ? (processInfo ?? readProcessInfo(given.host)).addresses.includes(given.host)
+    : given.host === local.host;
 }
 
 /** Gossip topic that announces an ended process, as its epoch, a space and its name. Earlier releases ignore it. */
@@ -86,5 +88,5 @@ export function watchEndedMembers(
 }
 
 function canProveEnd({ capabilities }: LinkPeer): boolean {
-  return capabilities.has(ownAddressCapability) && !capabilities.has(folderCapability);
+  return capabilities.has(ownAddressCapability) && !capabilities.has(dataDirectoryCapability);
 }

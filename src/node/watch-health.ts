@@ -1,13 +1,13 @@
 import { timeToText } from '../base/date-text.js';
 import type { Unlisten } from '../base/listeners.js';
-import { concernsOf, type HealthFinding } from '../host/concerns.js';
+import { healthOf, type HealthFinding } from '../host/concerns.js';
 import { expiresSoon } from '../host/expires-soon.js';
 import type { FeatureHost } from '../host/feature.js';
 import { healthMetrics } from '../host/health-metrics.js';
 import type { HostParts } from '../host/host-parts.js';
-import { healthAgeMaxMs, showHealth } from '../host/show-health.js';
+import { healthAgeMaxMs, reportHealth } from '../host/show-health.js';
 import { keepUpdated } from '../io/metrics/metric-updates.js';
-import { spaceForFiles, spaceOf } from '../io/storage/disk-watch.js';
+import { spaceForFiles, headroomOf } from '../io/storage/disk-watch.js';
 import { listCertificateFailures, listCertificates, type Validity } from '../io/tls/used-certificates.js';
 
 const mebibyte = 0x10_0000;
@@ -18,15 +18,15 @@ const mebibyte = 0x10_0000;
  */
 export function watchHealth(host: FeatureHost): void {
   const { parts, stopRequested } = host;
-  const concerns = concernsOf(host);
-  concerns.addCheck(
+  const health = healthOf(host);
+  health.addCheck(
     () => [...checkExpiry(parts), ...checkEarlyUse(parts), ...checkCertificateFiles(parts)],
     'certificate',
   );
-  concerns.addCheck(() => checkDisk(host), 'disk');
-  concerns.addCheck(() => checkStartup(host), 'resource');
-  stopRequested.listen(showHealth(parts, concerns));
-  stopRequested.listen(showCertificates(parts));
+  health.addCheck(() => checkDisk(host), 'disk');
+  health.addCheck(() => checkStartup(host), 'resource');
+  stopRequested.listen(reportHealth(parts, health));
+  stopRequested.listen(exportCertificateMetrics(parts));
 }
 
 function listValidOthers({ name, others = [] }: Validity, nowMs: number): readonly Validity[] {
@@ -65,7 +65,7 @@ function checkCertificateFiles({ clock }: HostParts): readonly HealthFinding[] {
   }));
 }
 
-function showCertificates(parts: HostParts): Unlisten {
+function exportCertificateMetrics(parts: HostParts): Unlisten {
   const { clock, metrics } = parts;
   const gauge = healthMetrics.certificate;
   let shown = new Set<string>();
@@ -92,7 +92,7 @@ function checkDisk({ name, storage }: FeatureHost): readonly HealthFinding[] {
     subject: `disk of node ${name}`,
     remedy: 'Lower the retention of streams and histories, or enlarge the disk.',
   };
-  const headroom = spaceOf(space);
+  const headroom = headroomOf(space);
   if (headroom.untilFullBytes < 0) return [{ ...about, kind: 'stopped', message: `It is full: ${free}.` }];
   if (spaceForFiles(headroom) < 0) return [{ ...about, kind: 'at-risk', message: `It is nearly full: ${free}.` }];
   return [{ ...about, kind: 'notice', message: `Only ${free}.` }];

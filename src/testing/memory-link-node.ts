@@ -6,7 +6,7 @@ import { Listeners, type Unlisten } from '../base/listeners.js';
 import type {
   ExchangeRequest,
   Link,
-  LinkEnd,
+  LinkEndReason,
   LinkEvent,
   LinkRole,
   Links,
@@ -120,7 +120,7 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
     this.#listeners.tell({ kind: 'up', link });
   }
 
-  onLinkDown(link: Link, reason: LinkEnd): void {
+  onLinkDown(link: Link, reason: LinkEndReason): void {
     if (this.#links.get(link.peer.name) !== link) return;
     this.#links.delete(link.peer.name);
     this.#listeners.tell({ kind: 'down', link, reason });

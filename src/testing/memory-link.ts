@@ -6,7 +6,7 @@ import { PayloadView } from '../base/payload-view.js';
 import type {
   Interaction,
   Link,
-  LinkEnd,
+  LinkEndReason,
   LinkPeer,
   Stream,
   StreamAcceptor,
@@ -31,7 +31,7 @@ export interface WireRules {
   /** True while the sender's buffer counts as full. */
   isCongested(from: string, to: string): boolean;
   /** Called once for each end, after its streams ended. */
-  ended(link: MemoryLink, reason: LinkEnd): void;
+  ended(link: MemoryLink, reason: LinkEndReason): void;
 }
 
 /** The node that owns one end of a link. */
@@ -39,7 +39,7 @@ export interface MemoryLinkOwner {
   readonly name: string;
   findAcceptor(kind: StreamKind): StreamAcceptor | undefined;
   /** Removes a link that has ended, and notifies the listeners if they were notified of its start. */
-  onLinkDown(link: Link, reason: LinkEnd): void;
+  onLinkDown(link: Link, reason: LinkEndReason): void;
 }
 
 type Frame =
@@ -138,13 +138,13 @@ export class MemoryLink implements Link {
     return stream;
   }
 
-  close(reason: LinkEnd): void {
+  close(reason: LinkEndReason): void {
     this.end(reason);
     this.#other?.end(reason === 'stopped' ? 'closed' : reason);
   }
 
   /** Ends only this end of the link. The other end needs a separate call. */
-  end(reason: LinkEnd): void {
+  end(reason: LinkEndReason): void {
     if (!this.#up) return;
     this.#up = false;
     const unwritten = new Set<number>();

@@ -4,7 +4,7 @@ import { assert, must } from '../base/assert.js';
 import { after, type Clock } from '../base/clock.js';
 import type { NodeId } from '../base/ids.js';
 import { wireVersion } from '../base/limits.js';
-import type { LinkEnd, LinkRole, Links } from '../cluster/link/api.js';
+import type { LinkEndReason, LinkRole, Links } from '../cluster/link/api.js';
 import { MemoryLinkNode } from './memory-link-node.js';
 import { MemoryLink, type WireRules } from './memory-link.js';
 import { memoryMember, type MemoryMembership } from './memory-membership.js';
@@ -116,7 +116,7 @@ export class MemoryLinks {
   }
 
   /** Ends a link. It comes back after `reconnectMs`. Data in transit is lost. */
-  drop(left: string, right: string, reason: LinkEnd = 'reset'): void {
+  drop(left: string, right: string, reason: LinkEndReason = 'reset'): void {
     this.#nodes.get(left)?.findMemoryLink(right)?.close(reason);
   }
 
@@ -190,7 +190,7 @@ export class MemoryLinks {
     right.onLinkUp(rightEnd);
   }
 
-  #ended(link: MemoryLink, reason: LinkEnd): void {
+  #ended(link: MemoryLink, reason: LinkEndReason): void {
     this.violations += link.violations;
     const node = this.#nodes.get(link.owner.name);
     link.owner.onLinkDown(link, reason);

@@ -8,7 +8,7 @@ import type { Random } from '../base/random.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { createNodeIn } from '../node/create-node.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
-import { deflateAtOnce } from '../io/nodejs/deflate.js';
+import { deflateSync } from '../io/nodejs/deflate.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { createOptionSources } from '../node/node-environment.js';
 import { blockingScrypt } from '../io/nodejs/node-scrypt.js';
@@ -18,7 +18,7 @@ import { lan } from '../cluster/membership/node-profiles.js';
 import { NodeLogger } from '../node/telemetry/node-logger.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';
 import type { Secrets } from '../base/secrets.js';
-import { openDataFolder } from '../io/storage/data-folder.js';
+import { openDataDirectory } from '../io/storage/data-folder.js';
 import { simulatedFacts } from './registry-test-client.js';
 import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';
@@ -194,7 +194,7 @@ export class SimCluster {
       processFacts: simulatedFacts(name),
       deviceSlots: this.deviceSlots,
       objectSlots: this.objectSlots,
-      compressor: deflateAtOnce,
+      compressor: deflateSync,
       ...(this.readHeap && { readHeap: this.readHeap }),
       ...(this.readMemory && { readMemory: this.readMemory }),
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
@@ -202,7 +202,7 @@ export class SimCluster {
   }
 
   #openStorage(name: string, random: Random, { logger, metrics }: NodeOptions): Promise<OpenStorage> {
-    return openDataFolder({
+    return openDataDirectory({
       files: new SimFiles(this.disk(name)),
       clock: this.network.machine(name).clock,
       logger: completeLogger(adaptLogger(logger || silentLogger), rethrow),

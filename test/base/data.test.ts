@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { findDataFault, isData, toOwnData } from '../../src/base/data.js';
+import { findDataError, isData, toOwnData } from '../../src/base/data.js';
 
 describe('base/data', () => {
   it('reports the path of a circular reference', () => {
     const readings: unknown[] = [1];
     const report = { device: { readings } };
     readings.push(report);
-    assert.deepEqual(findDataFault(report), { path: 'device.readings[1]', why: 'it contains itself' });
+    assert.deepEqual(findDataError(report), { path: 'device.readings[1]', why: 'it contains itself' });
     const list: unknown[] = [];
     list.push(list);
-    assert.deepEqual(findDataFault(list), { path: '[0]', why: 'it contains itself' });
+    assert.deepEqual(findDataError(list), { path: '[0]', why: 'it contains itself' });
     const map = new Map<string, unknown>();
     map.set('self', map);
-    assert.deepEqual(findDataFault({ map }), { path: 'map<self>', why: 'it contains itself' });
+    assert.deepEqual(findDataError({ map }), { path: 'map<self>', why: 'it contains itself' });
   });
 
   it('traverses a value once to locate an error at any depth', () => {
@@ -21,16 +21,16 @@ describe('base/data', () => {
     const counted = Object.defineProperty({}, 'one', { enumerable: true, get: () => (reads += 1) });
     let deep: unknown = [counted, [[[[]]]]];
     for (let index = 0; index < 61; index += 1) deep = [deep];
-    assert.equal(findDataFault(deep)?.path, `${'[0]'.repeat(61)}[1][0][0]`);
+    assert.equal(findDataError(deep)?.path, `${'[0]'.repeat(61)}[1][0][0]`);
     assert.equal(reads, 2, 'the fast check, and the search');
   });
 
   it('distinguishes a circular reference from excessive nesting and from a shared reference', () => {
     let deep: unknown = 1;
     for (let index = 0; index < 65; index += 1) deep = [deep];
-    assert.equal(findDataFault(deep)?.why, 'it is nested deeper than 64');
+    assert.equal(findDataError(deep)?.why, 'it is nested deeper than 64');
     const shared = { unit: 'C' };
-    assert.equal(findDataFault([shared, shared]), undefined);
+    assert.equal(findDataError([shared, shared]), undefined);
   });
 });
 
@@ -42,7 +42,7 @@ describe('base/data with values of another realm', () => {
       list: [1, { on: true }], map: new Map([['a', new Set([1])]]), at: new Date(5), bytes: new Uint8Array([1, 2]).subarray(1),
       floats: new Float64Array([1.5]), buffer: new Uint8Array([3]).buffer, view: new DataView(new ArrayBuffer(4), 1, 2),
     })`);
-    assert.equal(findDataFault(value), undefined);
+    assert.equal(findDataError(value), undefined);
     const own = toOwnData(value);
     assert.ok(isData(own, 0));
     assert.deepStrictEqual(own, {
@@ -62,10 +62,10 @@ describe('base/data with values of another realm', () => {
   });
 
   it('reports the path of a nested value that is not data', () => {
-    const fault = findDataFault(foreign('({ readings: [{ read() {} }] })'));
+    const fault = findDataError(foreign('({ readings: [{ read() {} }] })'));
     assert.deepEqual(fault, { path: 'readings[0].read', why: 'a function is not data' });
-    assert.match(findDataFault(foreign('new (class Boiler {})()'))?.why ?? '', /instance of Boiler/);
-    assert.match(findDataFault(foreign('const a = {}; a.a = a; a.b = a; a'))?.why ?? '', /contains itself/);
+    assert.match(findDataError(foreign('new (class Boiler {})()'))?.why ?? '', /instance of Boiler/);
+    assert.match(findDataError(foreign('const a = {}; a.a = a; a.b = a; a'))?.why ?? '', /contains itself/);
   });
 
   it('reports an error thrown while reading a value', () => {
@@ -74,8 +74,8 @@ describe('base/data with values of another realm', () => {
         throw new Error('no power');
       },
     };
-    assert.deepEqual(findDataFault(value), { path: '', why: 'reading it fails: no power' });
+    assert.deepEqual(findDataError(value), { path: '', why: 'reading it fails: no power' });
     const liar = { [Symbol.toStringTag]: 'Map' };
-    assert.equal(findDataFault(Object.assign(Object.create({}), liar) as unknown)?.why.includes('is not data'), true);
+    assert.equal(findDataError(Object.assign(Object.create({}), liar) as unknown)?.why.includes('is not data'), true);
   });
 });

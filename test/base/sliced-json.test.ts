@@ -1,8 +1,8 @@
 import { deepEqual, equal, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { findDataFault } from '../../src/base/data.js';
+import { findDataError } from '../../src/base/data.js';
 import { parseExactJson } from '../../src/base/parse-json.js';
-import { findFaultInSlices, parseExactJsonInSlices, parseJsonInSlices } from '../../src/base/sliced-json.js';
+import { findDataErrorInSlices, parseExactJsonInSlices, parseJsonInSlices } from '../../src/base/sliced-json.js';
 import { finishNow } from '../../src/base/time/slices.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 
@@ -112,12 +112,12 @@ describe('the sliced search for non-data values in parsed JSON', () => {
     const deep = (levels: number): string => `{"a":[1,${'['.repeat(levels - 2)}${']'.repeat(levels - 2)}]}`;
     for (const text of ['1', 'null', '[{"a":[null,{"__proto__":1}]}]', '{"a":{"b":2}}', deep(64), deep(65)]) {
       const value: unknown = JSON.parse(text);
-      deepEqual(finishNow(findFaultInSlices(value)), findDataFault(value));
+      deepEqual(finishNow(findDataErrorInSlices(value)), findDataError(value));
     }
   });
 
   it('pauses within an object with many fields', () => {
     const wide = Object.fromEntries(Array.from({ length: 33_000 }, (_, at) => [at, 1]));
-    equal([...findFaultInSlices(wide)].length, 2);
+    equal([...findDataErrorInSlices(wide)].length, 2);
   });
 });

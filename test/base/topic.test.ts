@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { ClusterError } from '../../src/base/errors.js';
 import {
-  findTopicFault,
+  findTopicError,
   matchesPattern,
   matchesSegments,
   measurePattern,
@@ -61,7 +61,7 @@ describe('base/topic', () => {
       [`/${Array.from({ length: 40 }, () => 'a').join('/')}`, /more than 32 segments/],
     ];
     for (const [topic, why] of wrong) {
-      assert.match(findTopicFault(topic) ?? '', why, topic);
+      assert.match(findTopicError(topic) ?? '', why, topic);
       assert.throws(() => normalizeTopic(topic), isInvalidTopic);
     }
   });
@@ -154,7 +154,7 @@ describe('base/topic', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), (name) => {
         const segment = topicSegment(name);
-        assert.equal(findTopicFault(`/${segment}`), undefined);
+        assert.equal(findTopicError(`/${segment}`), undefined);
         assert.equal(segmentToText(segment), name);
       }),
       fuzzRuns(),

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.js';
 import { importDevices } from '../../src/features/devices/commands/import-devices.js';
-import type { Work } from '../../src/host/commands/command.js';
+import type { CommandRuntime } from '../../src/host/commands/command.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
@@ -20,7 +20,7 @@ describe('the device file reader', () => {
     const path = join(folder, 'devices.csv');
     const notes: string[] = [];
     const terminal = { clock: new KeptTerminal().clock, note: (text: string) => notes.push(text) };
-    const work = { terminal, print: () => undefined } as unknown as Work;
+    const work = { terminal, print: () => undefined } as unknown as CommandRuntime;
     writeFileSync(path, 'product,id\nboiler,1\nBOILER,2\nBOILER,3\npump.,4\n');
     await importDevices(work, path, { products: [{ name: 'pump' }] }, async () => 'added').finally(() =>
       rmSync(folder, { recursive: true }),

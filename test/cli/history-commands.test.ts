@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { readField } from '../../src/base/errors.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/node/create-node.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 
@@ -38,7 +38,7 @@ describe('the history commands', () => {
     const node = createNode({ name: 'hall', port: 0, seeds: [], logger: false });
     await node.start();
     try {
-      concernsOf(node).raise({ kind: 'at-risk', subject: 'the inbox', message: 'It is full.', remedy: 'Raise it.' });
+      healthOf(node).raise({ kind: 'at-risk', subject: 'the inbox', message: 'It is full.', remedy: 'Raise it.' });
       const terminal = new KeptTerminal();
       assert.equal(await createProgram(terminal).run(['status', '--node', node.address]), 3);
       assert.match(

@@ -12,7 +12,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { MemoryRegistry } from '../../src/testing/memory-registry.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
@@ -220,7 +220,7 @@ describe('the guide "Change a running cluster"', function () {
 
   it('shows a warning in the status, which changes the exit code only with --check', async () => {
     await run(0, 'status', '--check');
-    concernsOf(gate).raise({ kind: 'lost', subject: 'stream a', message: 'a gap', remedy: 'send it again' });
+    healthOf(gate).raise({ kind: 'lost', subject: 'stream a', message: 'a gap', remedy: 'send it again' });
     assert.match(await run(0, 'status'), /gate: ready.*\n.*stream a lost: a gap/);
     assert.match(await run(1, 'status', '--check'), /needs attention: stream a/);
   });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { findDoubts } from '../../src/config/doubtful-texts.js';
+import { findYamlWarnings } from '../../src/config/doubtful-texts.js';
 import { loadDeviceProtocol } from '../../src/features/devices/products/load-protocol.js';
 import { readProductFiles } from '../../src/features/devices/products/product-files.js';
 
-const doubtsOf = (text: string): readonly string[] => findDoubts({ file: 'a.yaml', text });
+const doubtsOf = (text: string): readonly string[] => findYamlWarnings({ file: 'a.yaml', text });
 
 describe('a warning about a suspicious string', () => {
   it('is given for a combining accent in a value or a name', () => {

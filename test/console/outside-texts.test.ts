@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { JsonLogger } from '../../src/io/nodejs/json-logger.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { noticeToLine } from '../../src/io/nodejs/repeat-limit-logger.js';
+import { logEntryToLine } from '../../src/io/nodejs/repeat-limit-logger.js';
 
 const odd = '<script>"} 1\\\nerror  made up\u001b[2J\u202e';
 const long = 'n'.repeat(65_536);
@@ -9,7 +9,7 @@ const long = 'n'.repeat(65_536);
 describe('strings from devices', () => {
   it('stay inside one short log line', () => {
     const fields = { device: odd, name: long, error: new Error(odd + long) };
-    const lines = [noticeToLine({ level: 'warn', text: 'refused', fields, repeats: 0 }, 0)];
+    const lines = [logEntryToLine({ level: 'warn', text: 'refused', fields, repeats: 0 }, 0)];
     new JsonLogger({ write: (line) => void lines.push(line.trimEnd()) }).warn('refused', fields);
     for (const line of lines) {
       assert.doesNotMatch(line, /[\n\u001b\u202e]/);

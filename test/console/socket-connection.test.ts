@@ -15,7 +15,7 @@ import { TurnBudget } from '../../src/base/time/turn-budget.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { tenantTurnsOf, turnDeliveriesMax } from '../../src/cluster/bus/tenant-turns.js';
-import { noteDecodedSize } from '../../src/io/codec/sliced-reader.js';
+import { setDecodedSize } from '../../src/io/codec/sliced-reader.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 import type { HeapReading } from '../../src/cluster/access/heap-guard.js';
@@ -208,7 +208,7 @@ describe('the connection of a WebSocket client', () => {
     const { bus, sent, clock, connection } = await subscribed();
     const long = (): unknown[] => {
       const value = Array.from({ length: 20_000 }, () => 1);
-      noteDecodedSize(value, 70_000);
+      setDecodedSize(value, 70_000);
       return value;
     };
     const values = [long(), 1, long(), long(), 2];
@@ -232,7 +232,7 @@ describe('the connection of a WebSocket client', () => {
       const { bus, sent, clock, say } = await subscribed();
       await say({ type: 'subscribe', id: 2, topic: '/b' });
       const value = { secret: 'the pin', readings: Array.from({ length: 100_000 }, () => 1) };
-      noteDecodedSize(value, 100_000);
+      setDecodedSize(value, 100_000);
       bus.publish('/a', value);
       const turns = new SliceQueue(clock);
       const again = Promise.all([turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn()]).then(() =>
@@ -251,7 +251,7 @@ describe('the connection of a WebSocket client', () => {
     const { bus, sent, clock } = await subscribed();
     for (let count = 0; count < 3; count += 1) {
       const value = Array.from({ length: 5 }, () => 'x'.repeat(900_000));
-      noteDecodedSize(value, 4_500_000);
+      setDecodedSize(value, 4_500_000);
       bus.publish('/a', value);
     }
     equal(sent.length, 0);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { byHello, byMethod, byTag, findCapable, findLacking } from '../../src/host/capabilities.js';
+import { byHello, byMethod, byTag, findCapable, findMissingCapability } from '../../src/host/capabilities.js';
 
 describe('capabilities of members', () => {
   it('counts a tag with an empty value', () => {
@@ -8,7 +8,7 @@ describe('capabilities of members', () => {
       { node: 'b', tags: { graces: '' } },
       { node: 'a', tags: { other: 'yes' } },
     ];
-    assert.deepEqual(findLacking(instances, byTag('graces')), ['c', 'a']);
+    assert.deepEqual(findMissingCapability(instances, byTag('graces')), ['c', 'a']);
     assert.deepEqual(findCapable(instances, byTag('graces')), ['b']);
   });
 
@@ -17,8 +17,8 @@ describe('capabilities of members', () => {
       { node: 'a', service: { methods: { get: {} } } },
       { node: 'b', service: { methods: { get: {}, test: {} } } },
     ];
-    assert.deepEqual(findLacking(instances, byMethod('get')), []);
-    assert.deepEqual(findLacking(instances, byMethod('test')), ['a']);
+    assert.deepEqual(findMissingCapability(instances, byMethod('get')), []);
+    assert.deepEqual(findMissingCapability(instances, byMethod('test')), ['a']);
   });
 
   it('lets the caller decide how a member without a link counts', () => {
@@ -28,7 +28,7 @@ describe('capabilities of members', () => {
     ]);
     const links = { findLink: (name: string) => linked.get(name) };
     const members = [{ name: 'new' }, { name: 'old' }, { name: 'joining' }];
-    assert.deepEqual(findLacking(members, byHello(links, 'partitions', 'capable')), ['old']);
-    assert.deepEqual(findLacking(members, byHello(links, 'partitions', 'lacking')), ['old', 'joining']);
+    assert.deepEqual(findMissingCapability(members, byHello(links, 'partitions', 'capable')), ['old']);
+    assert.deepEqual(findMissingCapability(members, byHello(links, 'partitions', 'lacking')), ['old', 'joining']);
   });
 });

@@ -3,7 +3,7 @@ import { cautiousMs } from '../../src/base/time/cautious-time.js';
 import { probationMs } from '../../src/base/time/clock-check.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { operationsContract } from '../../src/features/operations/operations-contract.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
@@ -36,7 +36,7 @@ function read(cluster: SimCluster, field: 'value' | 'timeMs' = 'value'): Promise
 }
 
 function listClocks(cluster: SimCluster): readonly string[] {
-  const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).examine());
+  const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).examine());
   return all.map(({ subject }) => subject).filter((subject) => subject.startsWith('clock'));
 }
 
@@ -157,7 +157,7 @@ describe('a node with a wrong clock', function wrongClock() {
     ] as const;
     for (const [cluster, aheadMs, text] of cases) {
       await jump(cluster, aheadMs);
-      const concerns = concernsOf(cluster.node('a')).examine();
+      const concerns = healthOf(cluster.node('a')).examine();
       assert.match(concerns.find(({ subject }) => subject === 'clock of node a')?.message ?? '', text);
     }
   });

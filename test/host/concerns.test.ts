@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Concern, Concerns } from '../../src/host/concerns.js';
+import { type Concern, NodeHealth } from '../../src/host/concerns.js';
 
 function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'its disk is full'): Concern {
   return { kind, subject, message, remedy: 'make room' };
@@ -7,7 +7,7 @@ function about(subject: string, kind: Concern['kind'] = 'stopped', message = 'it
 
 describe('the warnings of a node', () => {
   it('keep those of the operator when tenants have too many', () => {
-    const concerns = new Concerns({ wallMs: () => 7 });
+    const concerns = new NodeHealth({ wallMs: () => 7 });
     concerns.addCheck(() => Array.from({ length: 300 }, (_, n) => ({ ...about(`stream ${n}`), tenant: 'acme' })));
     concerns.addCheck(() => [about('copies')]);
     const found = concerns.examine();
@@ -15,7 +15,7 @@ describe('the warnings of a node', () => {
   });
 
   it('name a check that throws, and keep the results of the others', () => {
-    const concerns = new Concerns({ wallMs: () => 7 });
+    const concerns = new NodeHealth({ wallMs: () => 7 });
     concerns.addCheck(() => assert.fail('a bug'), 'rule');
     concerns.addCheck(() => [about('copies')]);
     assert.deepEqual(
@@ -25,7 +25,7 @@ describe('the warnings of a node', () => {
   });
 
   it('stay until they are cleared', () => {
-    const concerns = new Concerns({ wallMs: () => 7 });
+    const concerns = new NodeHealth({ wallMs: () => 7 });
     const clear = concerns.raise(about('stream a'));
     assert.deepEqual(concerns.list(), [{ ...about('stream a'), sinceMs: 7 }]);
     clear();
@@ -34,7 +34,7 @@ describe('the warnings of a node', () => {
 
   it('keep their first timestamp when raised again, and are cleared only by the last caller', () => {
     let nowMs = 1;
-    const concerns = new Concerns({ wallMs: () => nowMs });
+    const concerns = new NodeHealth({ wallMs: () => nowMs });
     const clearFirst = concerns.raise(about('stream a'));
     nowMs = 2;
     concerns.raise(about('stream a', 'stopped', 'its disk has failed'));
@@ -43,7 +43,7 @@ describe('the warnings of a node', () => {
   });
 
   it('are limited per kind, so that risks do not evict a loss', () => {
-    const concerns = new Concerns({ wallMs: () => 0 });
+    const concerns = new NodeHealth({ wallMs: () => 0 });
     concerns.raise(about('stream a', 'lost'));
     for (let index = 0; index < 2000; index++) concerns.raise(about(`stream ${index}`, 'at-risk'));
     assert.equal(concerns.list().length, 201);

@@ -8,7 +8,7 @@ import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { bytesToText } from '../../src/base/text.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { operate } from '../../src/features/operations/operations-contract.js';
-import { concernsOf, type HealthCheck, healthChecks } from '../../src/host/concerns.js';
+import { healthOf, type HealthCheck, healthChecks } from '../../src/host/concerns.js';
 import { GrowingBacklogs } from '../../src/host/growing-backlogs.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { readMetricLines } from '../../src/io/metrics/metrics-page.js';
@@ -477,7 +477,7 @@ describe('the health checks', function health() {
   it('lower the metric an hour after each loss', async () => {
     const plant = await startOne();
     for (const message of ['one event', 'two events']) {
-      concernsOf(plant.node('a')).raise({ kind: 'lost', subject: 'events', message, remedy: '' });
+      healthOf(plant.node('a')).raise({ kind: 'lost', subject: 'events', message, remedy: '' });
       await until(plant, ({ levels }) => levels.includes('data 2'), 2);
       await plant.pass(3_610_000);
       assert.deepEqual((await readHealth(plant)).levels, ['data 1']);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { ClusterError } from '../../src/base/errors.js';
-import type { Work } from '../../src/host/commands/command.js';
+import type { CommandRuntime } from '../../src/host/commands/command.js';
 import { showReports } from '../../src/state/resources/commands/show-commit.js';
 import { checkHealth } from '../../src/state/resources/operations.js';
 import type { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -22,13 +22,13 @@ export interface Health {
 export async function readHealth(cluster: SimCluster): Promise<Health> {
   const reports = await cluster.settle(cluster.node('a').resources.status());
   const lines: unknown[] = [];
-  const work: Pick<Work, 'print' | 'hint'> = {
+  const work: Pick<CommandRuntime, 'print' | 'hint'> = {
     print: (_value, shown) => void lines.push(shown),
     hint: (line) => void lines.push(line),
   };
   let fails = false;
   try {
-    showReports(work as Work, reports, 'not ready');
+    showReports(work as CommandRuntime, reports, 'not ready');
     checkHealth(reports);
   } catch (error) {
     assert.ok(error instanceof ClusterError, String(error));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { Ranking } from '../../src/state/placement/machine/ranking.js';
 import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 
@@ -23,7 +23,7 @@ async function startZones(nodes: readonly string[], voters: readonly string[], s
 }
 
 function listZonePoints(cluster: SimCluster): readonly string[] {
-  const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).weakPoints());
+  const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).weakPoints());
   return [...new Set(all.map(({ subject, message }) => `${subject}: ${message}`))].filter((text) => /zone/.test(text));
 }
 

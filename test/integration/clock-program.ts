@@ -1,5 +1,5 @@
 /** A node whose wall clock the test sets. */
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { createNode, type NodeOptions } from '../../src/index.js';
 import { Ipc, type IpcMessage } from './ipc.js';
 
@@ -27,7 +27,7 @@ ipc.serve('count', async (name: string) => {
   return values.length;
 });
 ipc.serve('clocks', () =>
-  concernsOf(node)
+  healthOf(node)
     .examine()
     .flatMap(({ subject, message }) => (subject.startsWith('clock') ? `${subject}: ${message}` : [])),
 );

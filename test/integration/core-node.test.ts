@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { operationsContract } from '../../src/features/operations/operations-contract.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';
 import { createNode as createCoreNode } from '../../src/node/core.js';
 
@@ -12,9 +12,9 @@ describe('a node of the core entry point beside a full one', () => {
     try {
       await small.start();
       await full.rpc.whenAvailable(operationsContract, { instancesMin: 2 });
-      concernsOf(small).raise({ kind: 'at-risk', subject: 'certificate', message: 'it ends soon', remedy: 'renew it' });
+      healthOf(small).raise({ kind: 'at-risk', subject: 'certificate', message: 'it ends soon', remedy: 'renew it' });
       const notice = { subject: 'disk', message: 'it fills', remedy: 'enlarge it' };
-      concernsOf(small).addCheck(() => [{ ...notice, kind: 'notice' }]);
+      healthOf(small).addCheck(() => [{ ...notice, kind: 'notice' }]);
       const report = (await full.resources.status()).find(({ node }) => node === 'small');
       assert.deepEqual([report?.state, report?.concerns?.map(({ subject }) => subject)], ['unused', ['certificate']]);
       assert.deepEqual(report?.notices, [notice]);

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/base/assert.js';
 import { findAddress } from '../../src/base/address.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually } from './process-fixture.js';
 
@@ -94,7 +94,7 @@ describe('nodes with certificates, over TCP', () => {
       const a = await start('node-a', 'node-a', []);
       const x = await start('x', certificate, [a.address]);
       const find = (): string | undefined =>
-        concernsOf(a)
+        healthOf(a)
           .list()
           .find(({ subject }) => subject === 'link from node-a to x')?.message;
       await eventually('the concern', () => find() !== undefined);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../src/base/logger.js';
 import { sleep } from '../../src/base/time/waiting.js';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { SimFile } from '../../src/testing/sim-file.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { CountedMetrics } from '../testing/counted-metrics.js';
@@ -11,7 +11,7 @@ const three = ['a', 'b', 'c'];
 const five = [...three, 'd', 'e'];
 
 function relayedLinks(cluster: SimCluster): readonly string[] {
-  const subjects = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list()).map((one) => one.subject);
+  const subjects = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list()).map((one) => one.subject);
   return subjects.filter((subject) => subject.startsWith('link '));
 }
 

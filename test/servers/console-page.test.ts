@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
-import { concernsOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/concerns.js';
 import { eventually } from '../integration/process-fixture.js';
 import { type ConsoleCluster, password, startConsoleCluster } from './console-cluster.js';
 import { type ConsoleTab, openConsoleTab } from './console/console-tab.js';
@@ -167,7 +167,7 @@ describe('the console page in Chromium', function inChromium() {
 
   inPage('names a concern and what one failure can lose in the overview, with their remedies', async () => {
     const concern = { kind: 'stopped', subject: 'consumer c', message: 'it has ended', remedy: 'start it' } as const;
-    const clear = concernsOf(cluster.hub).raise(concern);
+    const clear = healthOf(cluster.hub).raise(concern);
     await tab.open('overview');
     await page.reload();
     await tab.see('hub, consumer c: it has ended (start it)');

@@ -10,7 +10,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
    * entries again.
    */
   #oldest: Iterator<Key, undefined> | undefined;
-  #setsSinceForgetting = 0;
+  #setsSinceEviction = 0;
 
   constructor(max: number) {
     this.#max = max;
@@ -36,9 +36,9 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
       entries.delete(key);
       entries.set(key, value);
     }
-    if (entries.size > this.#max) this.#forgetOldest();
+    if (entries.size > this.#max) this.#evictOldest();
     // Drop an idle iterator, because it keeps alive every hash table that the map has had since it last advanced.
-    else if (this.#oldest !== undefined && (this.#setsSinceForgetting += 1) > this.#max) this.#oldest = undefined;
+    else if (this.#oldest !== undefined && (this.#setsSinceEviction += 1) > this.#max) this.#oldest = undefined;
   }
 
   delete(key: Key): boolean {
@@ -55,9 +55,9 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
     return this.#entries.entries();
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     const oldest = (this.#oldest ??= this.#entries.keys()).next();
     if (oldest.done !== true) this.#entries.delete(oldest.value);
-    this.#setsSinceForgetting = 0;
+    this.#setsSinceEviction = 0;
   }
 }

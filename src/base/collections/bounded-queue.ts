@@ -17,7 +17,7 @@ export class BoundedQueue<T> {
   push(item: T): boolean {
     if (this.#size >= this.max) return false;
     if (this.#size === this.#items.length) this.#grow();
-    this.#items[this.#placeOf(this.#size)] = item;
+    this.#items[this.#slotOf(this.#size)] = item;
     this.#size += 1;
     return true;
   }
@@ -27,7 +27,7 @@ export class BoundedQueue<T> {
     if (this.#size === 0) return undefined;
     const item = this.#items[this.#head];
     this.#items[this.#head] = undefined;
-    this.#head = this.#placeOf(1);
+    this.#head = this.#slotOf(1);
     this.#size -= 1;
     return item;
   }
@@ -38,7 +38,7 @@ export class BoundedQueue<T> {
 
   /** A copy of the items, the oldest first. */
   toArray(): (T | undefined)[] {
-    return Array.from({ length: this.#size }, (_, index) => this.#items[this.#placeOf(index)]);
+    return Array.from({ length: this.#size }, (_, index) => this.#items[this.#slotOf(index)]);
   }
 
   clear(): void {
@@ -48,9 +48,9 @@ export class BoundedQueue<T> {
   }
 
   /** Maps a position in the queue to an index of the ring buffer. It avoids `%`, which costs a division. */
-  #placeOf(index: number): number {
-    const place = this.#head + index;
-    return place < this.#items.length ? place : place - this.#items.length;
+  #slotOf(index: number): number {
+    const slot = this.#head + index;
+    return slot < this.#items.length ? slot : slot - this.#items.length;
   }
 
   #grow(): void {
@@ -58,7 +58,7 @@ export class BoundedQueue<T> {
       length: Math.min(this.max, this.#items.length * 2),
     });
     for (let index = 0; index < this.#size; index += 1) {
-      grown[index] = this.#items[this.#placeOf(index)];
+      grown[index] = this.#items[this.#slotOf(index)];
     }
     this.#items = grown;
     this.#head = 0;

@@ -23,7 +23,7 @@ export class SortedRecords<Item extends Keyed> {
   /** Returns the first record whose key is not less than `key`. */
   findFirst(key: string): Item | undefined {
     const chunk = this.#chunks[this.#findChunk(key)];
-    return chunk?.[findKeyPlace(chunk, key)];
+    return chunk?.[lowerBound(chunk, key)];
   }
 
   /** Adds a record, or replaces the record with the same key. */
@@ -31,7 +31,7 @@ export class SortedRecords<Item extends Keyed> {
     const index = this.#findChunk(item.key);
     const chunk = this.#chunks[index] ?? [];
     if (chunk.length === 0) this.#chunks.push(chunk);
-    const at = findKeyPlace(chunk, item.key);
+    const at = lowerBound(chunk, item.key);
     if (chunk[at]?.key === item.key) chunk[at] = item;
     else chunk.splice(at, 0, item);
     if (chunk.length > chunkLengthMax) this.#chunks.splice(index + 1, 0, chunk.splice(chunkLengthMax / 2));
@@ -40,7 +40,7 @@ export class SortedRecords<Item extends Keyed> {
   delete(key: string): void {
     const index = this.#findChunk(key);
     const chunk = this.#chunks[index] ?? [];
-    const at = findKeyPlace(chunk, key);
+    const at = lowerBound(chunk, key);
     if (chunk[at]?.key !== key) return;
     chunk.splice(at, 1);
     if (chunk.length === 0) this.#chunks.splice(index, 1);
@@ -50,7 +50,7 @@ export class SortedRecords<Item extends Keyed> {
   *from(key: string): Generator<Item, void> {
     for (let index = this.#findChunk(key); index < this.#chunks.length; index += 1) {
       const chunk = this.#chunks[index] ?? [];
-      for (let at = findKeyPlace(chunk, key), item = chunk[at]; item !== undefined; item = chunk[(at += 1)]) yield item;
+      for (let at = lowerBound(chunk, key), item = chunk[at]; item !== undefined; item = chunk[(at += 1)]) yield item;
     }
   }
 
@@ -73,7 +73,7 @@ export function compareKeys(left: Keyed, right: Keyed): number {
 }
 
 /** Binary search for the index of the first record whose key is not less than `key`. */
-function findKeyPlace(records: readonly Keyed[], key: string): number {
+function lowerBound(records: readonly Keyed[], key: string): number {
   let low = 0;
   let high = records.length;
   while (low < high) {

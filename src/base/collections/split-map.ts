@@ -7,7 +7,7 @@ export class SplitMap<Key, Value extends object | true> {
   readonly #hashOf: (key: Key) => number;
   readonly #first = new Map<Key, Value>();
   /** The shards, selected by the hash of the key. Empty until `#first` is full. */
-  readonly #parts: Map<Key, Value>[] = [];
+  readonly #shards: Map<Key, Value>[] = [];
   #size = 0;
 
   /** The hash of a key MUST NOT change. */
@@ -20,7 +20,7 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   get(key: Key): Value | undefined {
-    return this.#first.get(key) ?? this.#findPart(key)?.get(key);
+    return this.#first.get(key) ?? this.#findShard(key)?.get(key);
   }
 
   has(key: Key): boolean {
@@ -28,7 +28,7 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   set(key: Key, value: Value): void {
-    if (this.#first.size >= firstMax) while (this.#parts.length < partCount) this.#parts.push(new Map());
+    if (this.#first.size >= firstMax) while (this.#shards.length < shardCount) this.#shards.push(new Map());
     const map = this.#mapOf(key);
     const before = map.size;
     this.#size += map.set(key, value).size - before;
@@ -41,21 +41,21 @@ export class SplitMap<Key, Value extends object | true> {
   }
 
   *keys(): Generator<Key, void> {
-    for (const map of [this.#first, ...this.#parts]) yield* map.keys();
+    for (const map of [this.#first, ...this.#shards]) yield* map.keys();
   }
 
   *values(): Generator<Value, void> {
-    for (const map of [this.#first, ...this.#parts]) yield* map.values();
+    for (const map of [this.#first, ...this.#shards]) yield* map.values();
   }
 
   #mapOf(key: Key): Map<Key, Value> {
-    return this.#first.has(key) ? this.#first : (this.#findPart(key) ?? this.#first);
+    return this.#first.has(key) ? this.#first : (this.#findShard(key) ?? this.#first);
   }
 
-  #findPart(key: Key): Map<Key, Value> | undefined {
-    return this.#parts.length === 0 ? undefined : this.#parts[(this.#hashOf(key) >>> 0) % partCount];
+  #findShard(key: Key): Map<Key, Value> | undefined {
+    return this.#shards.length === 0 ? undefined : this.#shards[(this.#hashOf(key) >>> 0) % shardCount];
   }
 }
 
 const firstMax = 4096;
-const partCount = 64;
+const shardCount = 64;

@@ -13,25 +13,25 @@ const memoryMs = 10_000;
  */
 export class AdaptiveTimeout {
   readonly #clock: Clock;
-  readonly #usualMs: number;
+  readonly #defaultMs: number;
   #grownMs = 0;
   #grownUntil = -Infinity;
 
-  constructor(clock: Clock, usualMs: number) {
+  constructor(clock: Clock, defaultMs: number) {
     this.#clock = clock;
-    this.#usualMs = usualMs;
+    this.#defaultMs = defaultMs;
   }
 
   /** Returns the timeout for a call that begins at `nowMs`. */
   at(nowMs: number): number {
-    return nowMs < this.#grownUntil ? this.#grownMs : this.#usualMs;
+    return nowMs < this.#grownUntil ? this.#grownMs : this.#defaultMs;
   }
 
   /** Records that the call sent at `sentMs` has just received its response. */
   recordResponse(sentMs: number): void {
     const nowMs = this.#clock.now();
-    const neededMs = Math.min(Math.ceil(margin * (nowMs - sentMs)), growthMax * this.#usualMs);
-    if (neededMs <= this.#usualMs || neededMs < this.at(nowMs)) return;
+    const neededMs = Math.min(Math.ceil(margin * (nowMs - sentMs)), growthMax * this.#defaultMs);
+    if (neededMs <= this.#defaultMs || neededMs < this.at(nowMs)) return;
     this.#grownMs = neededMs;
     this.#grownUntil = nowMs + memoryMs;
   }

@@ -15,12 +15,12 @@ export interface Retry extends Backoff {
 }
 
 /**
- * Returns the delay that follows `earlierPauses` earlier delays, at most `backoffMaxMs`. With `random`, jitter shortens
+ * Returns the delay that follows `retryCount` earlier delays, at most `backoffMaxMs`. With `random`, jitter shortens
  * it by up to half, so that callers that failed together do not retry together. Omit `random` where users are promised
  * exact times.
  */
-export function retryDelayMs(backoff: Backoff, earlierPauses: number, random?: Pick<Random, 'below'>): number {
+export function retryDelayMs(backoff: Backoff, retryCount: number, random?: Pick<Random, 'below'>): number {
   // Limit the exponent: otherwise the factor overflows to infinity, and a delay of 0 times that is NaN.
-  const fullMs = Math.min(backoff.backoffMaxMs, backoff.backoffMs * 2 ** Math.min(earlierPauses, 64));
+  const fullMs = Math.min(backoff.backoffMaxMs, backoff.backoffMs * 2 ** Math.min(retryCount, 64));
   return random === undefined ? fullMs : fullMs * (0.5 + drawUnit(random) / 2);
 }

@@ -33,13 +33,13 @@ export function majorityMs(clock: WallClock): number {
  * later than the system clock.
  */
 export function cautiousMs(clock: WallClock): number {
-  return clock.wallMs() - doubtMs(clock, -Infinity);
+  return clock.wallMs() - uncertaintyMs(clock, -Infinity);
 }
 
 /**
  * Returns the uncertainty to subtract from `wallMs` before data with the timestamp `sinceMs` is deleted for its age.
  */
-export function doubtMs(clock: WallClock, sinceMs: number): number {
+export function uncertaintyMs(clock: WallClock, sinceMs: number): number {
   return clockChecks.get(clock)?.doubtMs(sinceMs) ?? 0;
 }
 

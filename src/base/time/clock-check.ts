@@ -22,12 +22,12 @@ const downtimeMsMax = 86_400_000;
  */
 export const lagMsMax = 86_400_000;
 /** A jump larger than this is unlikely to be a suspend or a downtime. */
-export const farMs: number = 90 * 86_400_000;
+export const farJumpMs: number = 90 * 86_400_000;
 /** The start of 2025. A clock before this date was never set, so it has no vote, and setting it is not a jump. */
 const unsetMs = 1_735_689_600_000;
 
 /** Why the local clock is not trusted. */
-export interface ClockFault {
+export interface ClockError {
   /**
    * `outvoted`: a majority of machines is earlier, or a majority is later. `disputed`: half of them are. `jumped`: the
    * clock has moved relative to the monotonic clock. `downtime`: it has moved while the node was off.
@@ -38,7 +38,7 @@ export interface ClockFault {
 }
 
 /** The state that a node saves for its next start. All fields except `servedMs` are wall times of the same moment. */
-export interface ClockMemory {
+export interface SavedClockState {
   readonly wallMs: number;
   readonly believedMs: number;
   /** The time that will be trusted next. `servedMs` is how much of its probation has passed. */
@@ -60,10 +60,10 @@ interface Vote {
  * `cautious-time.ts` query it.
  *
  * Clocks are compared by their *base*: wall time minus local monotonic time, which is constant until that clock jumps.
- * There are three: the system clock's (`#ownMs`), the trusted one (`#believedMs`), and the median of all machines.
+ * There are three: the system clock's (`#systemBaseMs`), the trusted one (`#trustedBaseMs`), and the median of all machines.
  *
  * Normally the first two are equal. After a jump, the trusted base keeps its old value while the new one is on
- * probation (`#next`). The new base is trusted after an hour, or after a day if half of the clocks disagree.
+ * probation (`#probation`). The new base is trusted after an hour, or after a day if half of the clocks disagree.
  *
  * Deletions use the earliest of the three. Timestamps use the system clock unless it is wrong by more than a day. There
  * is no timer: queries update the state. See docs/internals/clocks.md.
@@ -76,16 +76,16 @@ export class ClockCheck {
   /** The bases of all votes, in ascending order. */
   #bases: readonly number[] = [];
   /** Monotonic time at which the oldest vote expires. */
-  #votesEndAt = Infinity;
+  #voteExpiresAt = Infinity;
   /** Base of the system clock at the last check. */
-  #ownMs: number;
+  #systemBaseMs: number;
   /** The trusted base. After a jump it keeps its old value during the probation. */
-  #believedMs: number;
+  #trustedBaseMs: number;
   /**
    * The jump that is on probation. Later forward jumps queue behind it, so that a machine that often sleeps still
    * catches up.
    */
-  #next: { readonly baseMs: number; readonly since: number } | undefined;
+  #probation: { readonly baseMs: number; readonly since: number } | undefined;
   /** This process has observed a jump that is not trusted yet, as opposed to one while the node was off. */
   #hasJumped = false;
   /** The clock has jumped away from a trusted time that another machine also had. */
@@ -94,18 +94,18 @@ export class ClockCheck {
    * The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before
    * this time has itself gone backwards.
    */
-  #reachedMs = -Infinity;
+  #confirmedWallMs = -Infinity;
   /** Monotonic time of the last check. */
   #checkedAt: number;
-  /** The base used for timestamps. It is `#ownMs`, unless that is far from the reference time. */
-  #stampMs: number;
+  /** The base used for timestamps. It is `#systemBaseMs`, unless that is far from the reference time. */
+  #stampBaseMs: number;
   /** How far timestamps are ahead of the majority's time. It is 0 while the system clock is overridden. */
   #leadMs = 0;
   /**
    * System time of the last check. That check stays valid for `toleranceMs`, which avoids one check per event.
    * `Infinity` disables this fast path.
    */
-  #plainFromMs = Infinity;
+  #fastPathFromMs = Infinity;
 
   /**
    * While `isTimeFake` returns true, a test controls the clock, so its jumps are trusted immediately. `onJump` is
@@ -116,47 +116,47 @@ export class ClockCheck {
     this.#isTimeFake = isTimeFake;
     this.#onJump = onJump;
     this.#checkedAt = clock.now();
-    this.#ownMs = this.#believedMs = this.#stampMs = clock.wallMs() - this.#checkedAt;
+    this.#systemBaseMs = this.#trustedBaseMs = this.#stampBaseMs = clock.wallMs() - this.#checkedAt;
   }
 
-  get fault(): ClockFault | undefined {
+  get fault(): ClockError | undefined {
     this.#check();
-    const own = this.#ownMs;
+    const own = this.#systemBaseMs;
     const [low, high] = [this.#findMedian('low'), this.#findMedian('high')];
-    const toFault = (kind: ClockFault['kind'], baseMs: number): ClockFault => ({ kind, aheadMs: own - baseMs });
-    if (isLater(own, high)) return toFault('outvoted', high);
-    if (isLater(low, own)) return toFault('outvoted', low);
-    if (differ(own, this.#believedMs) && this.#hasJumped) return toFault('jumped', this.#believedMs);
-    if (differ(own, low) || differ(own, high)) return toFault('disputed', differ(own, low) ? low : high);
-    return differ(own, this.#believedMs) ? toFault('downtime', this.#believedMs) : undefined;
+    const toError = (kind: ClockError['kind'], baseMs: number): ClockError => ({ kind, aheadMs: own - baseMs });
+    if (isLater(own, high)) return toError('outvoted', high);
+    if (isLater(low, own)) return toError('outvoted', low);
+    if (differ(own, this.#trustedBaseMs) && this.#hasJumped) return toError('jumped', this.#trustedBaseMs);
+    if (differ(own, low) || differ(own, high)) return toError('disputed', differ(own, low) ? low : high);
+    return differ(own, this.#trustedBaseMs) ? toError('downtime', this.#trustedBaseMs) : undefined;
   }
 
-  get savedState(): ClockMemory {
+  get savedState(): SavedClockState {
     const aheadMs = this.aheadMs();
     const now = this.#checkedAt;
-    const { baseMs, since } = this.#next ?? { baseMs: this.#ownMs, since: now };
-    const wallMs = this.#ownMs + now;
-    const believedMs = aheadMs > 0 ? wallMs - aheadMs : Math.max(this.#believedMs, this.#stampMs) + now;
+    const { baseMs, since } = this.#probation ?? { baseMs: this.#systemBaseMs, since: now };
+    const wallMs = this.#systemBaseMs + now;
+    const believedMs = aheadMs > 0 ? wallMs - aheadMs : Math.max(this.#trustedBaseMs, this.#stampBaseMs) + now;
     return { wallMs, believedMs, nextMs: baseMs + now, servedMs: now - since };
   }
 
   /** How far the clock may be ahead of the true time; never negative. */
   aheadMs(): number {
     this.#check();
-    const earliestMs = Math.min(this.#believedMs, this.#findMedian('high'));
-    return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
+    const earliestMs = Math.min(this.#trustedBaseMs, this.#findMedian('high'));
+    return isLater(this.#systemBaseMs, earliestMs) ? this.#systemBaseMs - earliestMs : 0;
   }
 
-  /** True while timestamps may be more than `farMs` ahead of the true time. */
+  /** True while timestamps may be more than `farJumpMs` ahead of the true time. */
   isFarAhead(): boolean {
-    return this.aheadMs() - Math.max(0, this.#ownMs - this.#stampMs) > farMs;
+    return this.aheadMs() - Math.max(0, this.#systemBaseMs - this.#stampBaseMs) > farJumpMs;
   }
 
   /** Returns the timestamp to use while the system clock shows `machineMs`. */
   stampMs(machineMs: number): number {
-    if (this.#isPlain(machineMs)) return machineMs;
+    if (this.#isFastPath(machineMs)) return machineMs;
     this.#check();
-    return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
+    return this.#stampBaseMs === this.#systemBaseMs ? machineMs : Math.round(this.#stampBaseMs + this.#checkedAt);
   }
 
   /**
@@ -164,7 +164,7 @@ export class ClockCheck {
    * negative.
    */
   leadMs(wallMs: number): number {
-    if (!this.#isPlain(wallMs)) this.#check();
+    if (!this.#isFastPath(wallMs)) this.#check();
     return this.#leadMs;
   }
 
@@ -172,25 +172,25 @@ export class ClockCheck {
    * How much older than it really is data with the timestamp `sinceMs` may appear, compared with the current timestamp.
    */
   doubtMs(sinceMs: number): number {
-    const doubtMs = Math.max(0, this.aheadMs() + (this.#stampMs - this.#ownMs));
+    const uncertaintyMs = Math.max(0, this.aheadMs() + (this.#stampBaseMs - this.#systemBaseMs));
     // Data that was timestamped after the jump ages by the same clock, so its age is correct.
-    return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
+    return isLater(sinceMs, this.#stampBaseMs + this.#checkedAt - uncertaintyMs) ? 0 : uncertaintyMs;
   }
 
   /** Resumes from the `savedState` of the last run. */
-  restore({ wallMs, believedMs, nextMs, servedMs }: ClockMemory): void {
+  restore({ wallMs, believedMs, nextMs, servedMs }: SavedClockState): void {
     const now = this.#clock.now();
     const gapMs = this.#clock.wallMs() - wallMs;
     // After a jump the downtime is unknown, so the saved times continue from where they stopped.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
-    this.#believedMs = believedMs + shiftMs;
-    this.#reachedMs = believedMs;
-    this.#plainFromMs = Infinity;
+    this.#trustedBaseMs = believedMs + shiftMs;
+    this.#confirmedWallMs = believedMs;
+    this.#fastPathFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
     // Downtime counts towards the probation, or a program that runs for only seconds would never finish it. The cap
     // keeps a single restart from ending it.
     const since = now - servedMs - Math.min(Math.max(gapMs, 0), probationMs / 2);
-    this.#next = { baseMs: nextMs + shiftMs, since };
+    this.#probation = { baseMs: nextMs + shiftMs, since };
   }
 
   /** Records the current wall time of another machine as its vote. */
@@ -199,64 +199,65 @@ export class ClockCheck {
     const at = this.#checkedAt;
     if (wallMs < unsetMs) this.#votes.delete(machine);
     else this.#votes.set(machine, { baseMs: wallMs - at, at });
-    this.#count();
-    this.#plainFromMs = Infinity;
-    if (this.#next !== undefined && this.fault?.kind === 'outvoted') this.#next = { baseMs: this.#ownMs, since: at };
+    this.#refreshVotes();
+    this.#fastPathFromMs = Infinity;
+    if (this.#probation !== undefined && this.fault?.kind === 'outvoted')
+      this.#probation = { baseMs: this.#systemBaseMs, since: at };
   }
 
-  #isPlain(machineMs: number): boolean {
-    return machineMs >= this.#plainFromMs && !isLater(machineMs, this.#plainFromMs);
+  #isFastPath(machineMs: number): boolean {
+    return machineMs >= this.#fastPathFromMs && !isLater(machineMs, this.#fastPathFromMs);
   }
 
   #check(): void {
     const now = this.#clock.now();
     const ownMs = this.#clock.wallMs() - now;
-    const hasJumped = differ(ownMs, this.#ownMs);
+    const hasJumped = differ(ownMs, this.#systemBaseMs);
     this.#hasJumped ||= hasJumped;
     this.#hasLeftShared ||= hasJumped && this.#isShared();
-    this.#ownMs = ownMs;
+    this.#systemBaseMs = ownMs;
     this.#checkedAt = now;
-    if (now >= this.#votesEndAt) this.#count();
+    if (now >= this.#voteExpiresAt) this.#refreshVotes();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
     const leadMs = this.#findLeadMs(agreedMs);
     if (agreedMs !== undefined && !differ(ownMs, agreedMs)) {
-      this.#reachedMs = ownMs + now;
+      this.#confirmedWallMs = ownMs + now;
       // A clock that was ahead has been corrected.
-      this.#believedMs = Math.min(this.#believedMs, ownMs);
+      this.#trustedBaseMs = Math.min(this.#trustedBaseMs, ownMs);
     }
-    this.#believe(now);
-    this.#stampMs = this.#chooseStampMs(agreedMs, leadMs);
-    const isOwn = this.#stampMs === ownMs;
+    this.#updateTrustedBase(now);
+    this.#stampBaseMs = this.#chooseStampMs(agreedMs, leadMs);
+    const isOwn = this.#stampBaseMs === ownMs;
     this.#leadMs = isOwn ? leadMs : 0;
-    this.#plainFromMs = isOwn ? ownMs + now : Infinity;
+    this.#fastPathFromMs = isOwn ? ownMs + now : Infinity;
     if (hasJumped) this.#onJump();
   }
 
   #isShared(): boolean {
-    const own = this.#ownMs;
-    return !differ(own, this.#believedMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
+    const own = this.#systemBaseMs;
+    return !differ(own, this.#trustedBaseMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
   }
 
   #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
-    const own = this.#ownMs;
-    const isBelieved = agreedMs === undefined || !differ(agreedMs, this.#believedMs);
+    const own = this.#systemBaseMs;
+    const isTrusted = agreedMs === undefined || !differ(agreedMs, this.#trustedBaseMs);
     // Prefer the trusted time: it advances smoothly, while each vote has a different latency. But after a restart it
     // may be missing the downtime.
-    const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#believedMs) <= voteDelayMs;
-    const betterMs = isClose ? this.#believedMs : agreedMs;
+    const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#trustedBaseMs) <= voteDelayMs;
+    const referenceMs = isClose ? this.#trustedBaseMs : agreedMs;
     // A timestamp that is too early loses data. So moving timestamps back needs other machines to agree, and those must
     // not have lost their time in a reboot.
-    const isOutvoted = leadMs > lagMsMax && this.#reachedMs - (betterMs + this.#checkedAt) <= lagMsMax;
-    const isAhead = isOutvoted || (isBelieved && this.#hasLeftShared && own - betterMs > farMs);
-    return (isAhead || betterMs - own > lagMsMax) && !this.#isTimeFake() ? betterMs : own;
+    const isOutvoted = leadMs > lagMsMax && this.#confirmedWallMs - (referenceMs + this.#checkedAt) <= lagMsMax;
+    const isAhead = isOutvoted || (isTrusted && this.#hasLeftShared && own - referenceMs > farJumpMs);
+    return (isAhead || referenceMs - own > lagMsMax) && !this.#isTimeFake() ? referenceMs : own;
   }
 
-  #count(): void {
+  #refreshVotes(): void {
     for (const [machine, { at }] of this.#votes) if (this.#checkedAt >= at + probationMs) this.#votes.delete(machine);
     const votes = [...this.#votes.values()];
     this.#bases = votes.map(({ baseMs }) => baseMs).toSorted((left, right) => left - right);
-    this.#votesEndAt = Math.min(...votes.map(({ at }) => at)) + probationMs;
+    this.#voteExpiresAt = Math.min(...votes.map(({ at }) => at)) + probationMs;
   }
 
   /**
@@ -265,42 +266,42 @@ export class ClockCheck {
    */
   #findMedian(which: 'low' | 'high'): number {
     const index = (this.#bases.length + (which === 'low' ? 0 : 1)) >> 1;
-    return Math.min(Math.max(this.#ownMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
+    return Math.min(Math.max(this.#systemBaseMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
   }
 
   /** Returns the base on which a strict majority of clocks agrees, if there is one and there is at least one vote. */
   #findAgreed(): number | undefined {
     if (this.#bases.length === 0) return undefined;
     const medianMs = this.#findMedian('low');
-    let count = differ(this.#ownMs, medianMs) ? 0 : 1;
+    let count = differ(this.#systemBaseMs, medianMs) ? 0 : 1;
     for (const baseMs of this.#bases) if (!differ(baseMs, medianMs)) count += 1;
     return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
   }
 
   /** Returns how far the local clock is ahead of the majority. Only votes received since its last jump count. */
   #findLeadMs(agreedMs: number | undefined): number {
-    if (agreedMs === undefined || !isLater(this.#ownMs, agreedMs)) return 0;
+    if (agreedMs === undefined || !isLater(this.#systemBaseMs, agreedMs)) return 0;
     const votes = [...this.#votes.values()].filter((vote) => !vote.isBeforeJump && !differ(vote.baseMs, agreedMs));
-    return 2 * votes.length > this.#votes.size + 1 ? Math.round(this.#ownMs - agreedMs) : 0;
+    return 2 * votes.length > this.#votes.size + 1 ? Math.round(this.#systemBaseMs - agreedMs) : 0;
   }
 
-  #believe(now: number): void {
-    const own = this.#ownMs;
-    const { baseMs = own } = this.#next ?? {};
+  #updateTrustedBase(now: number): void {
+    const own = this.#systemBaseMs;
+    const { baseMs = own } = this.#probation ?? {};
     // Restart the probation if the clock has gone backwards, or has moved forwards again after a backward jump.
-    if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#believedMs)) this.#next = undefined;
-    const next = this.#next;
-    const isBack = own < this.#believedMs;
+    if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#trustedBaseMs)) this.#probation = undefined;
+    const next = this.#probation;
+    const isBack = own < this.#trustedBaseMs;
     const isDisputed = isBack ? isLater(this.#findMedian('high'), own) : isLater(own, this.#findMedian('low'));
     if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
-      this.#believedMs = next.baseMs;
-      this.#next = undefined;
+      this.#trustedBaseMs = next.baseMs;
+      this.#probation = undefined;
     }
-    if (!differ(own, this.#believedMs) || this.#believedMs + now < unsetMs || this.#isTimeFake()) {
-      this.#believedMs = own;
-      this.#next = undefined;
+    if (!differ(own, this.#trustedBaseMs) || this.#trustedBaseMs + now < unsetMs || this.#isTimeFake()) {
+      this.#trustedBaseMs = own;
+      this.#probation = undefined;
       this.#hasJumped = this.#hasLeftShared = false;
-    } else this.#next ??= { baseMs: own, since: now };
+    } else this.#probation ??= { baseMs: own, since: now };
   }
 }
 

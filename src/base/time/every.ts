@@ -5,11 +5,11 @@ import { after, type CancelTimer, type Clock } from '../clock.js';
  * blocked are skipped.
  */
 export function every(clock: Clock, periodMs: number, run: () => void): CancelTimer {
-  const plan = (): CancelTimer =>
+  const schedule = (): CancelTimer =>
     clock.setTimer(after(clock.now(), periodMs), () => {
-      cancel = plan();
+      cancel = schedule();
       run();
     });
-  let cancel = plan();
+  let cancel = schedule();
   return () => cancel();
 }

@@ -59,14 +59,14 @@ function gridOf(clock: Clock): Grid {
   return grid;
 }
 
-interface Moment {
+interface GridPoint {
   readonly works: Set<{ readonly run: () => void }>;
   cancel: CancelTimer;
 }
 
 class Grid {
   readonly #clock: Clock;
-  readonly #moments = new Map<MonotonicMs, Moment>();
+  readonly #points = new Map<MonotonicMs, GridPoint>();
   /** Offset of the wall clock from the monotonic clock. It is updated only when it changes by more than `jitterMs`. */
   #aheadMs = Infinity;
 
@@ -74,36 +74,36 @@ class Grid {
     this.#clock = clock;
   }
 
-  next(periodMs: number, leastMs: number): MonotonicMs {
+  next(periodMs: number, delayMinMs: number): MonotonicMs {
     const now = this.#clock.now();
     const aheadMs = Math.ceil(this.#clock.wallMs() - now);
     if (Math.abs(aheadMs - this.#aheadMs) > jitterMs) this.#aheadMs = aheadMs;
     // Use integers: with fractions, a rounding error could return the current grid point again and again.
     const wholeMs = Math.max(1, Math.floor(periodMs));
-    const periods = Math.floor((Math.floor(now + leastMs) + this.#aheadMs) / wholeMs);
+    const periods = Math.floor((Math.floor(now + delayMinMs) + this.#aheadMs) / wholeMs);
     return toMonotonicMs((periods + 1) * wholeMs - this.#aheadMs);
   }
 
   add(at: MonotonicMs, run: () => void): CancelTimer {
-    const moment = this.#moments.get(at) ?? this.#open(at);
+    const point = this.#points.get(at) ?? this.#open(at);
     const work = { run };
-    moment.works.add(work);
+    point.works.add(work);
     return () => {
-      if (!moment.works.delete(work) || moment.works.size > 0) return;
-      moment.cancel();
-      if (this.#moments.get(at) === moment) this.#moments.delete(at);
+      if (!point.works.delete(work) || point.works.size > 0) return;
+      point.cancel();
+      if (this.#points.get(at) === point) this.#points.delete(at);
     };
   }
 
-  #open(at: MonotonicMs): Moment {
-    const moment: Moment = { works: new Set(), cancel: this.#setTimer(at, () => this.#run(at, moment)) };
-    this.#moments.set(at, moment);
-    return moment;
+  #open(at: MonotonicMs): GridPoint {
+    const point: GridPoint = { works: new Set(), cancel: this.#setTimer(at, () => this.#run(at, point)) };
+    this.#points.set(at, point);
+    return point;
   }
 
-  #run(at: MonotonicMs, moment: Moment): void {
-    const { works } = moment;
-    this.#moments.delete(at);
+  #run(at: MonotonicMs, point: GridPoint): void {
+    const { works } = point;
+    this.#points.delete(at);
     try {
       for (const work of works) {
         works.delete(work);
@@ -111,7 +111,7 @@ class Grid {
       }
     } finally {
       // If a callback threw, schedule the remaining ones again.
-      if (works.size > 0) moment.cancel = this.#setTimer(at, () => this.#run(at, moment));
+      if (works.size > 0) point.cancel = this.#setTimer(at, () => this.#run(at, point));
     }
   }
 

@@ -1,7 +1,7 @@
 import { payloadBytesMax } from '../limits.js';
 import type { Sliced, SliceQueue } from './slices.js';
 
-interface Held {
+interface PendingTask {
   readonly work: Sliced<void>;
   readonly bytes: number;
 }
@@ -10,13 +10,13 @@ interface Held {
  * A FIFO of sliced tasks for the messages of one sender, such as the frames of a lane. Once a task needs more than one
  * slice, later tasks queue behind it until the queue is empty, which preserves their order.
  */
-export class HeldWorks {
+export class OrderedTaskQueue {
   readonly #queue: SliceQueue;
-  readonly #held = new Set<Held>();
+  readonly #pending = new Set<PendingTask>();
   #bytes = 0;
   #isRunning = false;
   /** Removes this sender from the shared `SliceQueue`. Undefined while it is not queued there. */
-  #leave: (() => void) | undefined;
+  #dequeue: (() => void) | undefined;
 
   /** The senders of a node share `queue`, so that only one of them at a time has a mostly decoded value in memory. */
   constructor(queue: SliceQueue) {
@@ -24,7 +24,7 @@ export class HeldWorks {
   }
 
   get isEmpty(): boolean {
-    return this.#held.size === 0;
+    return this.#pending.size === 0;
   }
 
   /**
@@ -33,7 +33,7 @@ export class HeldWorks {
    */
   add(work: Sliced<void>, bytes: number): void {
     const wasEmpty = this.isEmpty;
-    this.#held.add({ work, bytes });
+    this.#pending.add({ work, bytes });
     this.#bytes += bytes;
     if (wasEmpty && this.#runSlice()) this.#enqueue();
     else if (this.#bytes > payloadBytesMax) this.#makeSpace();
@@ -42,8 +42,8 @@ export class HeldWorks {
   /** Finishes all pending tasks synchronously. Does nothing when called from inside one of them. */
   finish(): void {
     if (this.#isRunning) return;
-    this.#leave?.();
-    this.#leave = undefined;
+    this.#dequeue?.();
+    this.#dequeue = undefined;
     while (this.#runSlice()) {
       // Each call does one slice.
     }
@@ -55,7 +55,7 @@ export class HeldWorks {
   }
 
   #enqueue(): void {
-    this.#leave = this.#queue.add(this.#runOldest());
+    this.#dequeue = this.#queue.add(this.#runOldest());
   }
 
   /**
@@ -63,24 +63,24 @@ export class HeldWorks {
    * cannot starve the others.
    */
   *#runOldest(): Sliced<void> {
-    const [oldest] = this.#held;
+    const [oldest] = this.#pending;
     while (this.#runSlice()) {
-      if (oldest === undefined || !this.#held.has(oldest)) {
+      if (oldest === undefined || !this.#pending.has(oldest)) {
         this.#enqueue();
         return;
       }
       yield;
     }
-    this.#leave = undefined;
+    this.#dequeue = undefined;
   }
 
   /** Runs tasks in order until one yields. Returns true if work remains. */
   #runSlice(): boolean {
     this.#isRunning = true;
     try {
-      for (const held of this.#held) {
+      for (const held of this.#pending) {
         if (held.work.next().done !== true) return true;
-        this.#held.delete(held);
+        this.#pending.delete(held);
         this.#bytes -= held.bytes;
       }
       return false;

@@ -53,18 +53,18 @@ export class RateLimit {
  * as lines per minute.
  */
 export class WindowLimit {
-  readonly #most: number;
+  readonly #max: number;
   readonly #periodMs: number;
   #sinceMs = -Infinity;
   #used = 0;
 
-  constructor(most: number, periodMs: number) {
-    this.#most = most;
+  constructor(max: number, periodMs: number) {
+    this.#max = max;
     this.#periodMs = periodMs;
   }
 
   hasCapacity(nowMs: number): boolean {
-    return this.#used < this.#most || nowMs - this.#sinceMs >= this.#periodMs;
+    return this.#used < this.#max || nowMs - this.#sinceMs >= this.#periodMs;
   }
 
   /** Counts one event, and returns whether it is within the limit. */
@@ -74,7 +74,7 @@ export class WindowLimit {
       this.#used = 0;
     }
     this.#used += 1;
-    return this.#used <= this.#most;
+    return this.#used <= this.#max;
   }
 }
 

@@ -49,7 +49,7 @@ export async function retry<T>(clock: Clock, plan: RetryPlan, work: (attempt: nu
     } catch (error) {
       if (!mayRetry(clock, plan, error)) throw error;
       plan.onRetry?.(error, attempt);
-      const pauseMs = Math.min(retryPauseMs(clock, plan, error, attempt), leftMs(clock, plan));
+      const pauseMs = Math.min(retryPauseMs(clock, plan, error, attempt), remainingMs(clock, plan));
       await waitFor(clock, pauseMs, (done) => plan.wake?.(done));
     }
   }
@@ -71,7 +71,7 @@ export function retryWhile<T>(
 /** Whether `retry` would make another attempt after this error. */
 export function mayRetry(clock: Clock, plan: RetryPlan, error: unknown): boolean {
   const failure = (plan.classify ?? classifyFailure)(error);
-  return (failure === 'not-executed' || (failure === 'unknown' && plan.isIdempotent)) && leftMs(clock, plan) > 0;
+  return (failure === 'not-executed' || (failure === 'unknown' && plan.isIdempotent)) && remainingMs(clock, plan) > 0;
 }
 
 /**
@@ -87,6 +87,6 @@ export function retryPauseMs(clock: Clock, { budget, pause }: RetryPace, error: 
   return Math.ceil(retryDelayMs(backoff, attempt - 1, random) + extraMs);
 }
 
-function leftMs(clock: Clock, { untilMs }: RetryPlan): number {
+function remainingMs(clock: Clock, { untilMs }: RetryPlan): number {
   return Math.ceil((typeof untilMs === 'number' ? untilMs : untilMs()) - clock.now());
 }

@@ -16,14 +16,14 @@ export function createSerializer(): Serializer {
  * other owner.
  */
 export function createFairSerializer(): <T>(owner: string | undefined, task: () => Promise<T>) => Promise<T> {
-  const inTurn = createSerializer();
-  const lasts = new Map<string | undefined, Promise<unknown>>();
+  const serialize = createSerializer();
+  const lastByOwner = new Map<string | undefined, Promise<unknown>>();
   return (owner, task) => {
-    const result = lasts.get(owner)?.then(() => inTurn(task)) ?? inTurn(task);
+    const result = lastByOwner.get(owner)?.then(() => serialize(task)) ?? serialize(task);
     const last: Promise<unknown> = Promise.allSettled([result]).then(
-      () => lasts.get(owner) === last && lasts.delete(owner),
+      () => lastByOwner.get(owner) === last && lastByOwner.delete(owner),
     );
-    lasts.set(owner, last);
+    lastByOwner.set(owner, last);
     return result;
   };
 }

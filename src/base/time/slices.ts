@@ -68,7 +68,7 @@ export class SliceQueue {
    * The queued tasks, oldest first. Each function runs the next slice of its task, and returns true after the last one.
    */
   readonly #waiting = new Set<() => boolean>();
-  #isPlanned = false;
+  #isScheduled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -81,7 +81,7 @@ export class SliceQueue {
   add(work: Sliced<void>): () => void {
     const proceed = (): boolean => work.next().done === true;
     this.#waiting.add(proceed);
-    this.#plan();
+    this.#schedule();
     return () => void this.#waiting.delete(proceed);
   }
 
@@ -97,20 +97,20 @@ export class SliceQueue {
         resolve();
         return true;
       });
-      this.#plan();
+      this.#schedule();
     });
   }
 
-  #plan(): void {
-    if (this.#isPlanned || this.#waiting.size === 0) return;
-    this.#isPlanned = true;
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.size === 0) return;
+    this.#isScheduled = true;
     endTurnWith(this.#clock, () => {
       const [first] = this.#waiting;
       try {
         if (first?.() === true) this.#waiting.delete(first);
       } finally {
-        this.#isPlanned = false;
-        this.#plan();
+        this.#isScheduled = false;
+        this.#schedule();
       }
     });
   }

@@ -2,7 +2,7 @@ import type { CancelTimer, Clock } from '../clock.js';
 import { atGrid, nextOnGrid } from './grid.js';
 
 /** The periodic task that a `Ticker` runs. */
-export interface TickerUser {
+export interface TickerTask {
   readonly tickMs: number;
   tick(): void;
   /**
@@ -18,34 +18,34 @@ export interface TickerUser {
  */
 export class Ticker {
   readonly #clock: Clock;
-  readonly #user: TickerUser;
+  readonly #task: TickerTask;
   #cancel: CancelTimer | undefined;
   #dueAt = Infinity;
   /** Whether `wake` was called since the last tick. */
   #isWoken = true;
   /** Time of the last tick that saw activity. */
   #wokenAt = 0;
-  #isResting = false;
+  #isIdle = false;
   #isStopped = false;
 
-  constructor(clock: Clock, user: TickerUser) {
+  constructor(clock: Clock, task: TickerTask) {
     this.#clock = clock;
-    this.#user = user;
+    this.#task = task;
   }
 
   start(): void {
-    this.#plan(this.#user.tickMs);
+    this.#schedule(this.#task.tickMs);
   }
 
   /** Signals activity, so that the next tick comes within `tickMs`. Cheap enough to call for every message. */
   wake(): void {
     this.#isWoken = true;
-    if (!this.#isResting) return;
-    this.#isResting = false;
+    if (!this.#isIdle) return;
+    this.#isIdle = false;
     // Do not reschedule an overdue tick, because its lateness shows that the process was blocked.
-    if (nextOnGrid(this.#clock, this.#user.tickMs) >= this.#dueAt) return;
+    if (nextOnGrid(this.#clock, this.#task.tickMs) >= this.#dueAt) return;
     this.#cancel?.();
-    this.#plan(this.#user.tickMs);
+    this.#schedule(this.#task.tickMs);
   }
 
   /** Stops the ticker permanently. */
@@ -54,7 +54,7 @@ export class Ticker {
     this.#cancel?.();
   }
 
-  #plan(periodMs: number): void {
+  #schedule(periodMs: number): void {
     if (this.#isStopped) return;
     this.#dueAt = nextOnGrid(this.#clock, periodMs);
     this.#cancel = atGrid(this.#clock, periodMs, this.#tick);
@@ -63,21 +63,21 @@ export class Ticker {
   readonly #tick = (): void => {
     const now = this.#clock.now();
     let restMs: number | undefined;
-    this.#isResting = false;
+    this.#isIdle = false;
     try {
-      this.#user.tick();
+      this.#task.tick();
       if (this.#isWoken || now - this.#dueAt > lateMs) this.#wokenAt = now;
       this.#isWoken = false;
-      if (now - this.#wokenAt >= calmMs) restMs = this.#user.rest();
+      if (now - this.#wokenAt >= idleAfterMs) restMs = this.#task.rest();
     } finally {
       if (this.#isWoken) restMs = undefined;
-      this.#isResting = restMs !== undefined;
-      this.#plan(restMs ?? this.#user.tickMs);
+      this.#isIdle = restMs !== undefined;
+      this.#schedule(restMs ?? this.#task.tickMs);
     }
   };
 }
 
 /** Time without activity after which the ticker may slow down. */
-const calmMs = 2000;
+const idleAfterMs = 2000;
 /** A tick that is later than this counts as activity: something is keeping the process busy. */
 const lateMs = 50;

@@ -21,7 +21,7 @@ export class TimerQueue<Item> {
   }
 
   add(atMs: number, item: Item): void {
-    this.#rise(this.#entries.length, { atMs, order: this.#added, item });
+    this.#siftUp(this.#entries.length, { atMs, order: this.#added, item });
     this.#added += 1;
   }
 
@@ -40,18 +40,18 @@ export class TimerQueue<Item> {
       entries[hole] = isRight ? right : left;
       hole = 2 * hole + (isRight ? 2 : 1);
     }
-    this.#rise(hole, last);
+    this.#siftUp(hole, last);
     return first.item;
   }
 
   /** Removes all items that fail the test. It scans the whole queue. */
   keep(test: (item: Item) => boolean): void {
-    const kept = this.#entries.filter(({ item }) => test(item));
+    const retained = this.#entries.filter(({ item }) => test(item));
     this.#entries = [];
-    for (const entry of kept) this.#rise(this.#entries.length, entry);
+    for (const entry of retained) this.#siftUp(this.#entries.length, entry);
   }
 
-  #rise(start: number, entry: Entry<Item>): void {
+  #siftUp(start: number, entry: Entry<Item>): void {
     const entries = this.#entries;
     let hole = start;
     while (hole > 0) {

@@ -56,14 +56,14 @@ export class TimerWheel {
   /** The wheel is empty, but has left its timer armed. */
   #isTimerLeft = false;
   /**
-   * The value of `#tick` when the last deadline was placed, or -1. While `#tick` is unchanged, `#sameTick` and
-   * `#sameSlot` are a valid cache, which helps because many calls have their deadline in the same tick.
+   * The value of `#tick` when the last deadline was placed, or -1. While `#tick` is unchanged, `#cachedTick` and
+   * `#cachedSlot` are a valid cache, which helps because many calls have their deadline in the same tick.
    */
-  #sameFrom = -1;
+  #cachedAtTick = -1;
   /** Tick of the last deadline that was placed. */
-  #sameTick = 0;
-  /** Slot of `#sameTick`. */
-  #sameSlot = 0;
+  #cachedTick = 0;
+  /** Slot of `#cachedTick`. */
+  #cachedSlot = 0;
 
   constructor(clock: Clock, options: TimerWheelOptions = {}) {
     this.#clock = clock;
@@ -86,18 +86,18 @@ export class TimerWheel {
     // If a test has installed fake timers in the meantime, it could not advance the old timer.
     if (this.#isTimerLeft && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
     this.#isTimerLeft = false;
-    if (this.#hasSameSlot(at)) {
-      entry.wheelTick = this.#sameTick;
-      this.#append(entry, this.#sameSlot);
+    if (this.#isInCachedSlot(at)) {
+      entry.wheelTick = this.#cachedTick;
+      this.#append(entry, this.#cachedSlot);
       return;
     }
     if (this.#size === 0 && !this.#isCalling) this.#tick = this.#nowTick();
     entry.wheelTick = Math.max(this.#tick + 1, this.#tickAt(at));
     this.#link(entry);
     if (!this.#isCalling && this.#slotTick(entry.wheelSlot) < this.#armedTick) this.#catchUpAndArm(entry);
-    this.#sameFrom = this.#tick;
-    this.#sameTick = entry.wheelTick;
-    this.#sameSlot = entry.wheelSlot;
+    this.#cachedAtTick = this.#tick;
+    this.#cachedTick = entry.wheelTick;
+    this.#cachedSlot = entry.wheelSlot;
   }
 
   /** Removes the deadline of an entry. Does nothing when it has none. */
@@ -132,9 +132,9 @@ export class TimerWheel {
    * Whether a deadline falls in the cached slot. If so, the timer is already armed for that slot or an earlier one,
    * because disarming invalidates the cache.
    */
-  #hasSameSlot(at: MonotonicMs): boolean {
-    if (this.#tick !== this.#sameFrom || this.#cancelTimer === undefined) return false;
-    return at <= this.#timeOf(this.#sameTick) && at > this.#timeOf(this.#sameTick - 1);
+  #isInCachedSlot(at: MonotonicMs): boolean {
+    if (this.#tick !== this.#cachedAtTick || this.#cancelTimer === undefined) return false;
+    return at <= this.#timeOf(this.#cachedTick) && at > this.#timeOf(this.#cachedTick - 1);
   }
 
   /**
@@ -158,7 +158,7 @@ export class TimerWheel {
     this.#disarm();
     if (tick === Number.POSITIVE_INFINITY) return;
     this.#armedTick = tick;
-    this.#cancelTimer = setSharedTimer(this.#clock, this.#timeOf(tick), this.#turn);
+    this.#cancelTimer = setSharedTimer(this.#clock, this.#timeOf(tick), this.#onTimer);
   }
 
   /**
@@ -180,18 +180,18 @@ export class TimerWheel {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.#armedTick = Number.POSITIVE_INFINITY;
-    this.#sameFrom = -1;
+    this.#cachedAtTick = -1;
   }
 
   /** Calls all entries that are due, slot by slot, and sets the timer for the next slot. */
-  readonly #turn = (): void => {
+  readonly #onTimer = (): void => {
     this.#disarm();
     this.#isCalling = true;
     try {
       const nowTick = this.#nowTick();
       for (let tick = this.#nextTick(); tick <= nowTick; tick = this.#nextTick()) {
         this.#tick = tick;
-        this.#moveDown();
+        this.#cascade();
         this.#callDue();
       }
       // No entry lies between this tick and the present, so skipping ahead does not change the level of any entry.
@@ -221,7 +221,7 @@ export class TimerWheel {
   }
 
   /** Moves the entries of the slots that begin at this tick to lower levels, the highest level first, which keeps their order. */
-  #moveDown(): void {
+  #cascade(): void {
     for (let level = spans.length - 1; level > 0; level -= 1) {
       const span = spans[level] ?? 1;
       if (this.#tick % span !== 0 || this.#levelSizes[level] === 0) continue;
@@ -315,8 +315,8 @@ export class TimerWheel {
     }
     // An entry beyond the range of the last level waits in its farthest slot, and is placed again from there.
     const farthest = this.#tick + (slotsPerLevel - 1) * span;
-    const shown = level === top ? Math.min(tick, farthest) : tick;
-    return level * slotsPerLevel + (Math.floor(shown / span) % slotsPerLevel);
+    const clampedTick = level === top ? Math.min(tick, farthest) : tick;
+    return level * slotsPerLevel + (Math.floor(clampedTick / span) % slotsPerLevel);
   }
 }
 

@@ -31,7 +31,7 @@ export class TurnBudget {
   readonly #waiting = new BoundedQueue<Waiting>(Infinity);
   #waitingCost = 0;
   #left: number;
-  #isPlanned = false;
+  #isRenewalScheduled = false;
 
   constructor(clock: Clock, costPerTurn: number, options: TurnBudgetOptions = {}) {
     this.#clock = clock;
@@ -59,7 +59,7 @@ export class TurnBudget {
   /** Charges for work that is already done, or cannot wait. A negative cost is a refund. */
   spend(cost: number): void {
     this.#left -= cost;
-    if (this.#options.background === undefined) this.#planRenewal();
+    if (this.#options.background === undefined) this.#scheduleRenewal();
   }
 
   /** Queues work that `take` has refused behind all earlier work, and returns a promise of its result. */
@@ -77,12 +77,12 @@ export class TurnBudget {
   #enqueue(cost: number, begin: () => void): void {
     this.#waitingCost += cost;
     this.#waiting.push({ cost, begin });
-    this.#planRenewal();
+    this.#scheduleRenewal();
   }
 
-  #planRenewal(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
+  #scheduleRenewal(): void {
+    if (this.#isRenewalScheduled) return;
+    this.#isRenewalScheduled = true;
     const { background } = this.#options;
     if (background === undefined) endTurnWith(this.#clock, this.#onTurnEnd);
     else this.#renewAfterPause(background);
@@ -99,7 +99,7 @@ export class TurnBudget {
   readonly #onTurnEnd = (): void => this.#renew(this.#costPerTurn);
 
   #renew(left: number): void {
-    this.#isPlanned = false;
+    this.#isRenewalScheduled = false;
     this.#left = left;
     while (this.#left > 0) {
       const next = this.#waiting.shift();
@@ -108,7 +108,7 @@ export class TurnBudget {
       this.spend(next.cost);
       next.begin();
     }
-    if (this.#waiting.size > 0) this.#planRenewal();
+    if (this.#waiting.size > 0) this.#scheduleRenewal();
     this.#options.onRenew?.();
   }
 }

@@ -15,19 +15,21 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * Settles like `work`, or rejects after the timeout, without cancelling the work. `late` is a function that creates the
+ * Settles like `work`, or rejects after the timeout, without cancelling the work. `timeoutError` is a function that creates the
  * timeout error, or the start of the message of a `deadline-exceeded` error.
  */
 export function within<Value>(
   clock: Clock,
   timeoutMs: number,
   work: Promise<Value>,
-  late: string | (() => Error) = 'no answer',
+  timeoutError: string | (() => Error) = 'no answer',
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     const cancel = clock.setTimer(after(clock.now(), timeoutMs), () =>
       reject(
-        typeof late === 'string' ? new ClusterError('deadline-exceeded', `${late} within ${timeoutMs} ms`) : late(),
+        typeof timeoutError === 'string'
+          ? new ClusterError('deadline-exceeded', `${timeoutError} within ${timeoutMs} ms`)
+          : timeoutError(),
       ),
     );
     work.then(cancel, cancel);
@@ -53,19 +55,19 @@ export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknow
  */
 export function waitFor(clock: Clock, timeoutMs: number, ...sources: readonly Listen[]): Promise<boolean> {
   return new Promise((resolve) => {
-    const ends: Unlisten[] = [];
+    const cleanups: Unlisten[] = [];
     let isOver = false;
     const end = (hasHappened: boolean): void => {
       isOver = true;
-      for (const one of ends.splice(0)) one();
+      for (const one of cleanups.splice(0)) one();
       resolve(hasHappened);
     };
-    const keep = (unlisten: Unlisten | void): void => {
+    const addCleanup = (unlisten: Unlisten | void): void => {
       if (isOver) unlisten?.();
-      else if (unlisten !== undefined) ends.push(unlisten);
+      else if (unlisten !== undefined) cleanups.push(unlisten);
     };
-    keep(clock.setTimer(after(clock.now(), timeoutMs), () => end(false)));
-    for (const listen of sources) keep(listen(() => end(true)));
+    addCleanup(clock.setTimer(after(clock.now(), timeoutMs), () => end(false)));
+    for (const listen of sources) addCleanup(listen(() => end(true)));
   });
 }
 

@@ -3,7 +3,11 @@ import { ClusterError } from '../../base/errors.js';
 import { Listeners } from '../../base/listeners.js';
 import { waitFor } from '../../base/time/waiting.js';
 import { ClientConnection } from '../../io/mqtt/client-connection.js';
-import { type ClientLogin, type ClientMessage, serverCodeToText } from '../../io/mqtt/machine/client/client-packets.js';
+import {
+  type ClientLogin,
+  type ClientMessage,
+  describeServerCode,
+} from '../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket } from '../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../io/transport/connections.js';
 
@@ -47,7 +51,7 @@ export class BrokerVisit {
       message: (packet) => this.#onMessage(packet),
       skipped: ({ topic }) => void this.failed.push({ topic, why: 'it is larger than 64 MiB' }),
       published: (topic, code) => {
-        if (code >= 0x80) this.failed.push({ topic, why: serverCodeToText(code) });
+        if (code >= 0x80) this.failed.push({ topic, why: describeServerCode(code) });
       },
       subscribed: (_packetId, codes) => {
         this.#granted = codes;

@@ -1,9 +1,9 @@
-import { copierIdStart } from '../../cluster/access/system-names.js';
+import { copierIdPrefix } from '../../cluster/access/system-names.js';
 import { type Address, addressToText, findAddress } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
-import type { Work } from '../../host/commands/command.js';
+import type { CommandRuntime } from '../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../host/commands/exit-code.js';
 import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.js';
 import { parseFilter, widestFilters } from '../../io/mqtt/machine/topic-filter.js';
@@ -35,7 +35,7 @@ interface BrokerPlace {
 type Messages = ReadonlyMap<string, ClientMessage>;
 
 /** `scalebus retained copy`. It fails if a message was not copied. */
-export async function copyRetained(work: Work, input: CopyInput): Promise<void> {
+export async function copyRetained(work: CommandRuntime, input: CopyInput): Promise<void> {
   const { filters: given = ['#'], replaces, quietMs } = input;
   const wrong = given.find((filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'));
   if (wrong !== undefined) {
@@ -112,7 +112,7 @@ function readPlace(url: string, variable: string | undefined): BrokerPlace {
  */
 async function withVisit<Result>(
   { address, isSecure, user, password }: BrokerPlace,
-  { work, input: { ca, cert, certKey: key } }: { readonly work: Work; readonly input: CopyInput },
+  { work, input: { ca, cert, certKey: key } }: { readonly work: CommandRuntime; readonly input: CopyInput },
   use: (broker: BrokerVisit) => Promise<Result>,
 ): Promise<Result> {
   const clock = holdProcess(new NodeClock());
@@ -121,7 +121,7 @@ async function withVisit<Result>(
     : new TcpConnections({ clock });
   const open = async (level: 4 | 5): Promise<BrokerVisit> => {
     const secret = password === undefined ? undefined : textToBytes(password);
-    const clientId = `${copierIdStart}${process.pid}`;
+    const clientId = `${copierIdPrefix}${process.pid}`;
     const login = {
       level,
       cleanStart: true,

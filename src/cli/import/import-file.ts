@@ -3,7 +3,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { ClusterError, errorText } from '../../base/errors.js';
-import type { Work } from '../../host/commands/command.js';
+import type { CommandRuntime } from '../../host/commands/command.js';
 import { readFiles } from '../../io/nodejs/watched-files.js';
 import type { ImportFormat, SourceFiles } from './import-format.js';
 import { mosquittoFormat } from './mosquitto-format.js';
@@ -24,7 +24,7 @@ export interface ImportInput {
  * `scalebus import`. It writes nothing if the source has an error, or if an output file exists and `--force` is not
  * given.
  */
-export async function importFile({ print }: Work, { file, as, out, force }: ImportInput): Promise<void> {
+export async function importFile({ print }: CommandRuntime, { file, as, out, force }: ImportInput): Promise<void> {
   const candidates = formats.filter(({ name }) => as === undefined || name === as);
   if (candidates.length === 0) throw formatError(`there is no format ${as}`);
   const source = await diskFiles.read(resolve(file));

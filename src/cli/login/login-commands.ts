@@ -4,7 +4,12 @@ import type { TokenInfo } from '../../node/logins/api-tokens.js';
 import { timeToText } from '../../base/date-text.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { textToBytes } from '../../base/text.js';
-import { defineGroup, defineLocalCommand, defineNodeCommand, type Work } from '../../host/commands/command.js';
+import {
+  defineGroup,
+  defineLocalCommand,
+  defineNodeCommand,
+  type CommandRuntime,
+} from '../../host/commands/command.js';
 import { anyText, flag, json } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
@@ -88,7 +93,7 @@ export const loginCommands: readonly Entry[] = [
   }),
 ];
 
-async function logIn({ terminal, print }: Work, url: string, user: string, lifeMs: number): Promise<void> {
+async function logIn({ terminal, print }: CommandRuntime, url: string, user: string, lifeMs: number): Promise<void> {
   const path = loginPath(terminal.env);
   checkEncrypted(url, terminal.env);
   const password = await terminal.readSecret(`Password of ${user}`);
@@ -103,7 +108,7 @@ async function logIn({ terminal, print }: Work, url: string, user: string, lifeM
  * Revokes the saved token and deletes its file. The file stays if the console cannot be reached, because the token is
  * still valid.
  */
-async function logOut({ terminal }: Work): Promise<void> {
+async function logOut({ terminal }: CommandRuntime): Promise<void> {
   const login = readLogin(terminal.env);
   if (login === undefined) return terminal.note('nobody is logged in');
   try {

@@ -8,7 +8,7 @@ import { productsWire, putWire } from '../../features/devices/operations.js';
 import type { DeviceSimulation } from '../../features/devices/simulated/device-simulation.js';
 import { simulationFields } from '../../features/devices/simulated/options.js';
 import { simulateDevices } from '../../features/devices/simulated/simulate-devices.js';
-import type { GuestWork } from '../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import { importModule, moduleError } from '../../host/commands/import-module.js';
 import { stampOf } from './file-stamps.js';
 import { layout } from './project-layout.js';
@@ -39,7 +39,7 @@ export class DevDevices {
    * Starts the devices, or restarts them if their file, their product or the brokers have changed. If the file has an
    * error, the old devices keep running.
    */
-  async update({ call, terminal }: GuestWork, brokers: readonly string[]): Promise<void> {
+  async update({ call, terminal }: GuestCommandRuntime, brokers: readonly string[]): Promise<void> {
     const stamp = stampOf([layout.simulation]);
     const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];
     const models = fleets.length === 0 ? [] : await call(productsWire, undefined);

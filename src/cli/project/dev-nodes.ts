@@ -2,7 +2,7 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { after } from '../../base/clock.js';
 import { startGraceMs } from '../../base/time/start-grace.js';
-import type { GuestWork } from '../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { connectGuest } from '../../node/guests/connect-guest.js';
 import { createWork } from '../command-work.js';
@@ -65,7 +65,7 @@ export class DevNodes {
   }
 
   /** Connects to a running node with the cluster key of its file, while `run` runs. */
-  async connect(run: (work: GuestWork) => Promise<void>): Promise<void> {
+  async connect(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
     const node = this.all.find(({ isReady }) => isReady);
     if (node?.address === undefined) throw new ClusterError('unavailable', 'no node runs');
     const { key, tls } = node.plan.config.node;

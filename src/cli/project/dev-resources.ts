@@ -1,5 +1,5 @@
-import { findDoubts } from '../../config/doubtful-texts.js';
-import type { GuestWork } from '../../host/commands/command.js';
+import { findYamlWarnings } from '../../config/doubtful-texts.js';
+import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { NodeReport, ResourceInfo } from '../../state/resources/api.js';
 import { apply } from '../../state/resources/api/resource-changes.js';
 import { readResourceFiles } from '../../state/resources/api/resource-files.js';
@@ -16,12 +16,12 @@ const readyMaxMs = 20_000;
  * are in no file.
  */
 export async function applyResources(
-  { call, terminal }: GuestWork,
+  { call, terminal }: GuestCommandRuntime,
   codeKey: string | undefined,
   pauseInStart: () => Promise<boolean>,
 ): Promise<void> {
   const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
-  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
+  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
   if (sources.length > 0) {
     const commit = await call(apply, sources);
     for (const line of commitToLines(commit)) terminal.line(line);

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { isRecord } from '../../config/faults.js';
 import { ClusterError, errorText, readField } from '../../base/errors.js';
-import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
+import { fileMode, directoryMode } from '../../io/nodejs/private-folder.js';
 import { createNodeFiles } from './node-templates.js';
 import { findNodeFiles, layout } from './project-layout.js';
 import { sampleFiles } from './sample-files.js';
@@ -56,7 +56,7 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
 function writeNew(folder: string, path: string, text: string, isPrivate: boolean): string {
   const file = join(folder, path);
   try {
-    mkdirSync(dirname(file), { recursive: true, mode: isPrivate ? folderMode : 0o777 });
+    mkdirSync(dirname(file), { recursive: true, mode: isPrivate ? directoryMode : 0o777 });
     writeFileSync(file, text, { flag: 'wx', mode: isPrivate ? fileMode : 0o666 });
     return `created  ${path}`;
   } catch (cause) {

@@ -6,7 +6,7 @@ import { isFailover } from '../../base/failures.js';
 import { every } from '../../base/time/every.js';
 import { retry, type RetryPlan } from '../../base/time/retry.js';
 import { waitFor } from '../../base/time/waiting.js';
-import type { GuestWork } from '../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import { configFields, flagFields } from '../config-fields.js';
@@ -150,7 +150,7 @@ class RunningProject {
     );
   }
 
-  #ask(run: (work: GuestWork) => Promise<void>): Promise<void> {
+  #ask(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
     const { clock, signal } = this.#terminal;
     const plan: RetryPlan = {
       budget: 'dev',

@@ -10,7 +10,7 @@ export interface KnownAccount {
   readonly prefix?: string | undefined;
 }
 
-export const noRights: Rights = {
+export const noPermissions: Rights = {
   publish: [],
   subscribe: [],
   request: [],
@@ -23,7 +23,7 @@ export const noRights: Rights = {
   manage: [],
 };
 
-const topicRights = ['publish', 'subscribe', 'request', 'answer'] as const;
+const topicPermissions = ['publish', 'subscribe', 'request', 'answer'] as const;
 
 /** Looks up accounts and roles in fixed maps. The constructor throws `invalid-topic` for a malformed pattern. */
 export class AccountAccess implements FixedAccess {
@@ -36,7 +36,7 @@ export class AccountAccess implements FixedAccess {
     this.#accounts = accounts;
     this.accounts = new Set(accounts.keys());
     for (const { rights } of accounts.values()) {
-      for (const right of topicRights) for (const pattern of rights[right]) measurePattern(pattern);
+      for (const permission of topicPermissions) for (const pattern of rights[permission]) measurePattern(pattern);
     }
   }
 
@@ -53,7 +53,7 @@ export class AccountAccess implements FixedAccess {
   }
 
   rightsOf(account: string): Rights {
-    return this.#accounts.get(account)?.rights ?? noRights;
+    return this.#accounts.get(account)?.rights ?? noPermissions;
   }
 
   rightsOfRole(role: string): Rights | undefined {

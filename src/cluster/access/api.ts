@@ -55,13 +55,13 @@ export interface Rights {
 }
 
 /** The permissions for programs that use the HTTP API. `Rights` contains only those that are not empty. */
-export const programRights = ['append', 'start', 'work', 'consume', 'provide', 'join'] as const;
+export const programPermissions = ['append', 'start', 'work', 'consume', 'provide', 'join'] as const;
 
 /** An account with one of these permissions is meant to use the console or its HTTP API. */
-export const consoleRights = ['view', 'manage', ...programRights] as const;
+export const consolePermissions = ['view', 'manage', ...programPermissions] as const;
 
 /** The permissions that are present as a list in every account. */
-export type ListedRight = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas' | (typeof programRights)[number]>;
+export type ListedPermission = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas' | (typeof programPermissions)[number]>;
 
 /** The authorization service of a node. Every entry point for callers that are not cluster members consults it. */
 export interface Access extends FixedAccess {
@@ -80,16 +80,16 @@ export interface Access extends FixedAccess {
   hasHistory: () => boolean;
   /**
    * Returns a principal with the current permissions of an account. Any change to the account revokes that principal.
-   * An unknown account gets no permissions. Neither does the account of a tenant, unless the entry point (`wayIn`)
+   * An unknown account gets no permissions. Neither does the account of a tenant, unless the entry point (`entryPoint`)
    * declares that it translates tenant names.
    */
-  principalOf(account: string, wayIn?: 'translates-tenants'): Principal;
+  principalOf(account: string, entryPoint?: 'translates-tenants'): Principal;
   /**
    * Checks whether the permissions of an account list a topic, service, stream, device or area. Ignores tenants, scopes
    * and reserved system names.
-   * @deprecated Use `principalOf(account).allows(right, name)`.
+   * @deprecated Use `principalOf(account).allows(permission, name)`.
    */
-  allows(account: string, right: ListedRight, name: string): boolean;
+  allows(account: string, permission: ListedPermission, name: string): boolean;
   /** Returns the current definition of a tenant. */
   findTenant(name: string): Tenant | undefined;
   /** Returns the tenant of an authenticated user, which is an account or a device. */

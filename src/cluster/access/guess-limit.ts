@@ -1,7 +1,7 @@
 import { base64ToBytes } from '../../base/base64.js';
 import type { Clock } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { hashBytes, hashText } from '../../base/hash.js';
 import { remoteToHost, remoteToSource } from '../../base/ip-range.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
@@ -14,7 +14,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import { accessMetrics } from './access-metrics.js';
 
 /** One attempt to log in with a secret. */
-export interface LoginTry {
+export interface LoginAttempt {
   readonly way: 'cluster' | 'edge' | 'rsocket' | 'console' | 'mqtt' | 'devices';
   /** `host:port`, or a host. */
   readonly remote: string;
@@ -37,13 +37,13 @@ export interface LoginTry {
  * A refused login, for the audit log. The result `overloaded` means that it was throttled after too many wrong secrets.
  */
 export interface RefusedLogin {
-  readonly way: LoginTry['way'];
+  readonly way: LoginAttempt['way'];
   readonly user: string;
   readonly from: string;
   readonly result: 'unauthorized' | 'overloaded';
 }
 
-export interface GuessLimitParts {
+export interface GuessLimitDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -51,14 +51,14 @@ export interface GuessLimitParts {
 }
 
 /** Adapts the result type of a credential check for `GuessLimit.guard`. */
-export interface Verdicts<Answer> {
+export interface Verdicts<Result> {
   /** Whether the secret was correct, or `undefined` if the result says nothing about it. */
-  readonly isRight: (answer: Answer) => boolean | undefined;
+  readonly isRight: (result: Result) => boolean | undefined;
   /**
    * Creates the result for a throttled login. The owner of an expired token must be told that it is invalid, so that it
    * fetches a new one.
    */
-  readonly held: (isExpired: boolean) => Answer;
+  readonly held: (isExpired: boolean) => Result;
 }
 
 const minuteMs = 60_000;
@@ -68,8 +68,8 @@ const minuteMs = 60_000;
  */
 const pairMax = { known: 200, usual: 20, attacked: 3 };
 /** Wrong secrets per minute that indicate an attack from one address, or on one account. */
-const addressAttacked = 200;
-const accountAttacked = 100;
+const addressAttackThreshold = 200;
+const accountAttackThreshold = 100;
 /** Wrong secrets per minute at which an account accepts only addresses that have logged in to it before. */
 const accountMax = 1000;
 /**
@@ -108,7 +108,7 @@ interface Keys {
  * Wrong secrets are counted per minute for each address, each account, and each *pair* of the two. Each client of a
  * pair also has a token bucket. A pair is throttled at its limit in `pairMax`. For a pair that has never logged in, the
  * limit drops while its address or account is under attack, and is zero from `accountMax`. With
- * `LoginTry.isClientName`, a second set of counters treats the client id as the account.
+ * `LoginAttempt.isClientName`, a second set of counters treats the client id as the account.
  *
  * Invariants:
  * - The count of an address or an account alone never locks out a pair that has logged in before.
@@ -116,9 +116,9 @@ interface Keys {
  * - All tables are bounded, so an attacker cannot exhaust memory.
  */
 export class GuessLimit {
-  readonly #parts: GuessLimitParts;
+  readonly #deps: GuessLimitDeps;
   readonly #seed: number;
-  readonly #log: FaultLog;
+  readonly #log: WarningLog;
   readonly #listeners = new Listeners<RefusedLogin>();
   /**
    * Wrong secrets per pair. Pairs, addresses and accounts have separate tables, so that an attacker who tries many
@@ -143,52 +143,52 @@ export class GuessLimit {
   readonly #knownIdPairs = new BoundedMap<number, true>(knownMax);
   readonly #audited = new WindowLimit(auditPerMinuteMax, minuteMs);
   /** Limits the audit log entries for throttled logins to one per pair and minute. */
-  readonly #auditedWaits = new KeyLimit(minuteMs, countersMax);
+  readonly #auditedThrottles = new KeyLimit(minuteMs, countersMax);
 
-  constructor(parts: GuessLimitParts) {
-    this.#parts = parts;
-    this.#seed = parts.random.fork('guesses').below(2 ** 32);
-    this.#log = new FaultLog(parts.clock, parts.logger);
+  constructor(deps: GuessLimitDeps) {
+    this.#deps = deps;
+    this.#seed = deps.random.fork('guesses').below(2 ** 32);
+    this.#log = new WarningLog(deps.clock, deps.logger);
   }
 
   /**
    * Checks whether the secret may be verified now. Call it again after an asynchronous verification, because concurrent
    * attempts all pass the first call.
    */
-  allows(login: LoginTry): boolean {
+  allows(login: LoginAttempt): boolean {
     return this.#allows(login, this.#toKeys(login));
   }
 
-  #allows(login: LoginTry, keys: Keys): boolean {
-    const held = this.#findHeld(login, keys);
+  #allows(login: LoginAttempt, keys: Keys): boolean {
+    const held = this.#findThrottledKey(login, keys);
     if (held === undefined) return true;
     const { way } = login;
     if (keys.isExpired) {
       this.#count(way, 'wrong');
-      if (this.#auditedWaits.take(held, this.#parts.clock.now())) this.#audit(login, 'unauthorized');
+      if (this.#auditedThrottles.take(held, this.#deps.clock.now())) this.#audit(login, 'unauthorized');
       return false;
     }
     this.#count(way, 'held');
-    this.#log.warn(heldText, way, { way, address: keys.address, user: toShownUser(login).slice(0, 100) });
-    if (this.#auditedWaits.take(held, this.#parts.clock.now())) this.#audit(login, 'overloaded');
+    this.#log.warn(throttledMessage, way, { way, address: keys.address, user: toShownUser(login).slice(0, 100) });
+    if (this.#auditedThrottles.take(held, this.#deps.clock.now())) this.#audit(login, 'overloaded');
     return false;
   }
 
   /** Records whether the secret of an attempt was correct. */
-  recordResult(login: LoginTry, isRight: boolean): void {
-    this.#note(login, this.#toKeys(login), isRight);
+  recordResult(login: LoginAttempt, isCorrect: boolean): void {
+    this.#recordResult(login, this.#toKeys(login), isCorrect);
   }
 
-  #note(login: LoginTry, keys: Keys, isRight: boolean): void {
+  #recordResult(login: LoginAttempt, keys: Keys, isCorrect: boolean): void {
     const { address, account, pair, client, id } = keys;
-    if (isRight) {
+    if (isCorrect) {
       this.#known.set(pair, true);
       if (client !== undefined) this.#known.set(client, true);
       if (id !== undefined) this.#knownIdPairs.set(id.pair, true);
       return;
     }
     this.#count(login.way, 'wrong');
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const secretKey = login.secret && this.#secretKey(login, keys);
     if (id !== undefined) this.#countForId(id, secretKey, now);
     const auditedAt = secretKey === undefined ? undefined : this.#wrongSecrets.get(secretKey);
@@ -220,18 +220,18 @@ export class GuessLimit {
   }
 
   /** Runs a credential check, unless the login is throttled, and records its result. */
-  async guard<Answer>(
-    login: LoginTry,
-    check: () => Answer | Promise<Answer>,
-    { isRight, held }: Verdicts<Answer>,
-  ): Promise<Answer> {
+  async guard<Result>(
+    login: LoginAttempt,
+    check: () => Result | Promise<Result>,
+    { isRight, held }: Verdicts<Result>,
+  ): Promise<Result> {
     const keys = this.#toKeys(login);
     if (!this.#allows(login, keys)) return held(keys.isExpired);
-    const answer = await check();
+    const result = await check();
     if (!this.#allows(login, keys)) return held(keys.isExpired);
-    const verdict = isRight(answer);
-    if (verdict !== undefined) this.#note(login, keys, verdict);
-    return answer;
+    const verdict = isRight(result);
+    if (verdict !== undefined) this.#recordResult(login, keys, verdict);
+    return result;
   }
 
   /** Reports refused logins, at most 600 per minute. */
@@ -240,7 +240,7 @@ export class GuessLimit {
   }
 
   /** Returns the key of the throttled pair, or `undefined` if the attempt may proceed. */
-  #findHeld(login: LoginTry, keys: Keys): string | undefined {
+  #findThrottledKey(login: LoginAttempt, keys: Keys): string | undefined {
     if (!this.#hasCapacity(keys) && !this.#isRepeated(login, keys)) return keys.pair;
     const { id } = keys;
     if (id === undefined || this.#hasCapacityForId(id, keys)) return undefined;
@@ -255,38 +255,38 @@ export class GuessLimit {
    */
   #hasCapacityForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
     if (client !== undefined && this.#known.has(client)) return true;
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const wrong = this.#idPairs.get(pair, now);
     if (this.#knownIdPairs.has(pair)) return wrong < pairMax.usual;
     return hasCapacityForNewPair(wrong, this.#ids.get(name, now), this.#addresses.get(address, now));
   }
 
   #hasCapacity({ address, account, pair, client }: Keys): boolean {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const wrong = this.#pairs.get(pair, now);
     if (client !== undefined) {
       if ((this.#clients.get(client)?.available(now) ?? 1) < 1) return false;
       if (this.#known.has(client)) return wrong < pairMax.known;
     }
     if (this.#known.has(pair)) return wrong < pairMax.usual;
-    const ofAccount = account === undefined ? 0 : this.#accounts.get(account, now);
-    return hasCapacityForNewPair(wrong, ofAccount, this.#addresses.get(address, now));
+    const accountFailures = account === undefined ? 0 : this.#accounts.get(account, now);
+    return hasCapacityForNewPair(wrong, accountFailures, this.#addresses.get(address, now));
   }
 
   /**
    * A secret that was wrong before is not a new guess. It is still verified, because the operator may have made it
    * valid since.
    */
-  #isRepeated(login: LoginTry, keys: Keys): boolean {
+  #isRepeated(login: LoginAttempt, keys: Keys): boolean {
     return login.secret !== undefined && this.#wrongSecrets.has(this.#secretKey(login, keys));
   }
 
-  #secretKey({ account, secret = new Uint8Array() }: LoginTry, { pair }: Keys): string {
+  #secretKey({ account, secret = new Uint8Array() }: LoginAttempt, { pair }: Keys): string {
     return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
   }
 
-  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginTry): Keys {
-    const isExpired = secret !== undefined && findTokenEndMs(secret) <= majorityMs(this.#parts.clock);
+  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginAttempt): Keys {
+    const isExpired = secret !== undefined && findTokenExpiryMs(secret) <= majorityMs(this.#deps.clock);
     const mark = isExpired ? ' expired' : '';
     const address = remoteToSource(remote) + mark;
     const account = name === '' ? undefined : this.#hashName(name) + mark;
@@ -308,16 +308,16 @@ export class GuessLimit {
   }
 
   #count(way: string, result: 'wrong' | 'held'): void {
-    accessMetrics.loginsRefused.in(this.#parts.metrics, { way, result }).add();
+    accessMetrics.loginsRefused.in(this.#deps.metrics, { way, result }).add();
   }
 
-  #audit(login: LoginTry, result: RefusedLogin['result']): void {
-    if (!this.#audited.take(this.#parts.clock.now())) return;
+  #audit(login: LoginAttempt, result: RefusedLogin['result']): void {
+    if (!this.#audited.take(this.#deps.clock.now())) return;
     this.#listeners.tell({ way: login.way, user: toShownUser(login), from: remoteToHost(login.remote), result });
   }
 }
 
-function toShownUser({ account, hidesAccount }: LoginTry): string {
+function toShownUser({ account, hidesAccount }: LoginAttempt): string {
   return hidesAccount === true ? '' : account;
 }
 
@@ -325,9 +325,9 @@ function toShownUser({ account, hidesAccount }: LoginTry): string {
  * Decides whether a pair that has never logged in may try again, given the counts of wrong secrets in the current
  * minute.
  */
-function hasCapacityForNewPair(ofPair: number, ofAccount: number, ofAddress: number): boolean {
-  const isAttacked = ofAccount >= accountAttacked || ofAddress >= addressAttacked;
-  return ofAccount < accountMax && ofPair < (isAttacked ? pairMax.attacked : pairMax.usual);
+function hasCapacityForNewPair(pairFailures: number, accountFailures: number, addressFailures: number): boolean {
+  const isAttacked = accountFailures >= accountAttackThreshold || addressFailures >= addressAttackThreshold;
+  return accountFailures < accountMax && pairFailures < (isAttacked ? pairMax.attacked : pairMax.usual);
 }
 
 /** Counters in fixed windows of one minute. The window of a key begins with its first count. */
@@ -348,7 +348,7 @@ class MinuteCounts<Key> {
 }
 
 /** Returns the unverified `exp` claim of a JWT in milliseconds, or `Infinity` for any other secret. */
-function findTokenEndMs(secret: Uint8Array): number {
+function findTokenExpiryMs(secret: Uint8Array): number {
   if (secret.length <= 64 || secret.length > tokenBytesMax) return Infinity;
   const [, claims = ''] = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(bytesToText(secret)) ?? [];
   // No Base64 has such a length.
@@ -357,5 +357,5 @@ function findTokenEndMs(secret: Uint8Array): number {
   return Number(/"exp" ?: ?(\d+)/.exec(json)?.[1] ?? Infinity) * 1000;
 }
 
-const heldText =
+const throttledMessage =
   'logins are held back after too many wrong secrets: correct the client, or block its address in the firewall';

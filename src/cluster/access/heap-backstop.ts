@@ -25,7 +25,7 @@ export interface BackstopDeps {
 }
 
 /** The reason that is sent to a client whose connection is closed. */
-const closedForHeapText = 'the node is near its heap limit, and closes connections of its largest logins';
+const closedForHeapMessage = 'the node is near its heap limit, and closes connections of its largest logins';
 
 /** How long the selected owners are refused after a step, because disconnected clients reconnect immediately. */
 const refuseMs = 10_000;
@@ -59,7 +59,7 @@ export class HeapBackstop {
    * Baseline for detecting growth: the heap share without stored data, at the last step or the last reading below
    * `fullShare`.
    */
-  #mark = Infinity;
+  #baselineShare = Infinity;
 
   constructor(deps: BackstopDeps) {
     this.#deps = deps;
@@ -71,7 +71,7 @@ export class HeapBackstop {
    */
   add(connection: OutsideConnection, close: (why: string) => void): void {
     this.#connections.set(connection, close);
-    this.#unwatch ??= this.#deps.watchHeap((reading) => this.#judge(reading));
+    this.#unwatch ??= this.#deps.watchHeap((reading) => this.#onHeapReading(reading));
   }
 
   remove(connection: OutsideConnection): void {
@@ -89,27 +89,27 @@ export class HeapBackstop {
   }
 
   /** Above `fullShare`, takes a step if the heap has grown, if the last closing has helped, or from `lastShare`. */
-  #judge({ liveBytes, limitBytes }: HeapReading): void {
+  #onHeapReading({ liveBytes, limitBytes }: HeapReading): void {
     const share = liveBytes / limitBytes;
     const level = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
-    const change = level - this.#mark;
+    const change = level - this.#baselineShare;
     if (share < fullShare) {
       this.#stage = 'nothing';
-      this.#mark = level;
+      this.#baselineShare = level;
       return;
     }
     const hasHelped = this.#stage === 'closed' && change <= -changeShare;
     if (change >= changeShare || hasHelped || share >= lastShare) {
-      this.#mark = level;
+      this.#baselineShare = level;
       this.#step(share, hasHelped);
-    } else if (this.#mark === Infinity) this.#mark = level;
+    } else if (this.#baselineShare === Infinity) this.#baselineShare = level;
   }
 
   #step(share: number, hasHelped: boolean): void {
     const before = this.#stage;
     // If closing has not helped, the charges do not show where the memory is, so select all owners.
-    const meansAll = share >= lastShare && before === 'closed' && !hasHelped && this.#due.size === 0;
-    const owners = this.#findOwners(meansAll);
+    const includesAllOwners = share >= lastShare && before === 'closed' && !hasHelped && this.#due.size === 0;
+    const owners = this.#findOwners(includesAllOwners);
     const now = this.#deps.clock.now();
     if (now >= this.#refusedUntilMs) this.#refused.clear();
     this.#refusedUntilMs = now + refuseMs;
@@ -124,7 +124,7 @@ export class HeapBackstop {
    * Returns the owners with at least half the charges of the largest, or all owners, largest first. Every connection
    * has a charge, so owners that hold nothing else rank by their number of connections.
    */
-  #findOwners(meansAll: boolean): readonly ConnectedOwner[] {
+  #findOwners(includesAllOwners: boolean): readonly ConnectedOwner[] {
     const byName = new Map<string, ConnectedOwner>();
     for (const connection of this.#connections.keys()) {
       const { owner } = connection.payer;
@@ -133,19 +133,19 @@ export class HeapBackstop {
       else known.connections.push(connection);
     }
     const all = [...byName.values()].toSorted((left, right) => right.bytes - left.bytes);
-    const leastBytes = meansAll ? 0 : (all[0]?.bytes ?? 0) / 2;
-    return all.filter(({ bytes }) => bytes >= leastBytes);
+    const bytesMin = includesAllOwners ? 0 : (all[0]?.bytes ?? 0) / 2;
+    return all.filter(({ bytes }) => bytes >= bytesMin);
   }
 
   /**
    * Selects this fraction of the connections for closing, the largest of each owner first. The rounding remainder
    * carries over between owners, because every device can be an owner with a single connection.
    */
-  #choose(owners: readonly ConnectedOwner[], part: number): void {
+  #choose(owners: readonly ConnectedOwner[], fraction: number): void {
     let owed = 0;
     for (const { connections } of owners) {
       const open = connections.filter((one) => !this.#due.has(one));
-      owed += open.length * part;
+      owed += open.length * fraction;
       const count = Math.max(0, Math.ceil(owed));
       owed -= count;
       for (const one of open.toSorted((left, right) => right.bytes - left.bytes).slice(0, count)) this.#due.add(one);
@@ -161,7 +161,7 @@ export class HeapBackstop {
       const close = this.#connections.get(connection);
       this.remove(connection);
       onClosed?.(connection.payer.owner);
-      close?.(closedForHeapText);
+      close?.(closedForHeapMessage);
       left -= 1;
       if (left === 0) return;
     }

@@ -20,12 +20,12 @@ export interface ItemCapacity {
  * Which processed items a reader retains. Even a reader that retains nothing has the last item in a variable, and so
  * does its source.
  */
-export type KeptItems = 'last' | 'all';
+export type RetainedItems = 'last' | 'all';
 
 /** Charges a login for the heap that the items of one response stream occupy on their way to it. */
 export class HeldItems {
   readonly #capacity: ItemCapacity;
-  readonly #kept: KeptItems;
+  readonly #retained: RetainedItems;
   /** Size of each unprocessed item, oldest first. */
   readonly #pending: number[] = [];
   #pendingBytes = 0;
@@ -35,9 +35,9 @@ export class HeldItems {
   #countedBytes = 0;
   #release: (() => void) | undefined;
 
-  constructor(capacity: ItemCapacity, kept: KeptItems) {
+  constructor(capacity: ItemCapacity, retained: RetainedItems) {
     this.#capacity = capacity;
-    this.#kept = kept;
+    this.#retained = retained;
   }
 
   get isFull(): boolean {
@@ -47,7 +47,7 @@ export class HeldItems {
   /** Counts a new item. Throws `overloaded`, in which case the item is not counted. */
   add(item: unknown): void {
     const { bytesMax } = this.#capacity;
-    if (this.#kept === 'last') this.#doneBytes = 0;
+    if (this.#retained === 'last') this.#doneBytes = 0;
     if (this.#pendingBytes + this.#doneBytes > bytesMax) {
       throw new ClusterError('overloaded', 'the items that wait for this reader take too much of the heap');
     }
@@ -61,7 +61,7 @@ export class HeldItems {
   finish(): void {
     const bytes = this.#pending.shift() ?? 0;
     this.#pendingBytes -= bytes;
-    this.#doneBytes = this.#kept === 'last' ? bytes : this.#doneBytes + bytes;
+    this.#doneBytes = this.#retained === 'last' ? bytes : this.#doneBytes + bytes;
   }
 
   /** Releases the charge. Idempotent. `add` must not be called afterwards. */
@@ -71,15 +71,15 @@ export class HeldItems {
 
   #count(bytes: number): void {
     const before = this.#countedBytes;
-    const wanted = bytes < stepBytes ? 0 : Math.ceil(bytes / stepBytes) * stepBytes;
-    if (wanted <= before && wanted * 2 >= before) return;
+    const needed = bytes < stepBytes ? 0 : Math.ceil(bytes / stepBytes) * stepBytes;
+    if (needed <= before && needed * 2 >= before) return;
     // Release the old charge first, so that the stream is not refused because of its own earlier items.
     this.#release?.();
     this.#release = undefined;
-    this.#countedBytes = wanted;
-    if (wanted === 0) return;
+    this.#countedBytes = needed;
+    if (needed === 0) return;
     try {
-      this.#release = wanted > before ? this.#capacity.open(wanted) : this.#capacity.keep(wanted);
+      this.#release = needed > before ? this.#capacity.open(needed) : this.#capacity.keep(needed);
     } catch (error) {
       this.#countedBytes = before;
       if (before > 0) this.#release = this.#capacity.keep(before);

@@ -29,7 +29,7 @@ export class LateHandlers {
    * memory is freed.
    */
   readonly #collected = new FinalizationRegistry<() => void>((release) => release());
-  #all = 0;
+  #totalBytes = 0;
 
   constructor(limitBytes: number, onRefusal: (owner: string, why: string) => void) {
     this.#allBytesMax = shareOfHeap('lateHandlers', limitBytes);
@@ -39,7 +39,7 @@ export class LateHandlers {
 
   /** Fast pre-check: while this is false, `findRefusal` never refuses. */
   get isNearLimit(): boolean {
-    return this.#all >= this.#ownerBytesMax;
+    return this.#totalBytes >= this.#ownerBytesMax;
   }
 
   /**
@@ -55,7 +55,7 @@ export class LateHandlers {
   /** Returns the error with which a new handler must be refused, if any, and reports the refusal. */
   findRefusal(work: LateWork): ClusterError | undefined {
     const own = this.#byOwner.get(work.owner) ?? 0;
-    const isFull = !work.isBuiltIn && this.#all >= this.#allBytesMax;
+    const isFull = !work.isBuiltIn && this.#totalBytes >= this.#allBytesMax;
     const fits = isFull ? own + this.#weigh(work, smallBytes) <= smallBytes : own < this.#ownerBytesMax;
     if (fits) return undefined;
     const why = `handlers for which no caller waits take too much of the heap, so ${work.owner.slice(0, 100)} must wait for their end`;
@@ -63,8 +63,8 @@ export class LateHandlers {
     return new ClusterError('overloaded', why, { ran: false });
   }
 
-  #weigh({ input, isBuiltIn }: LateWork, most: number): number {
-    return toLiveBytes(input, most, !isBuiltIn);
+  #weigh({ input, isBuiltIn }: LateWork, bytesMax: number): number {
+    return toLiveBytes(input, bytesMax, !isBuiltIn);
   }
 
   /** This is a separate method, so that the returned closure retains neither the run nor its input. */
@@ -83,6 +83,6 @@ export class LateHandlers {
     const own = (this.#byOwner.get(owner) ?? 0) + bytes;
     if (own > 0) this.#byOwner.set(owner, own);
     else this.#byOwner.delete(owner);
-    this.#all += bytes;
+    this.#totalBytes += bytes;
   }
 }

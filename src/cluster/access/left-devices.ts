@@ -7,7 +7,7 @@ import { hashText } from '../../base/hash.js';
 export const forgetMs: number = 7 * 86_400_000;
 
 /** Size of the bitmap in `Period.marks`. */
-const marksBytes = 1_048_576;
+const bitmapBytes = 1_048_576;
 /** Number of maps over which registered devices are spread. Resizing one large map would block the event loop. */
 const shardCount = 256;
 
@@ -31,11 +31,11 @@ interface Registered {
  * device directory: a registered device counts until it is removed. Any other device counts until the end of the period
  * after the one in which it was last seen.
  */
-export class LeftDevices {
+export class LeftoverDevices {
   #recent = createPeriod();
   #earlier = createPeriod();
   /** When `#recent` becomes `#earlier`. The first `sweep` sets it. */
-  #turnAtMs: number | undefined;
+  #rotateAtMs: number | undefined;
   readonly #registered = new Map<string, Registered>();
   /**
    * The owner of each registered device, sharded and keyed by name hash. Two devices with the same hash count as one.
@@ -65,8 +65,8 @@ export class LeftDevices {
    */
   markSeen(owner: string, device: string, bytes: number): void {
     const hash = hashText(device, hashText(owner));
-    const [at, bit] = [(hash >>> 3) % marksBytes, 1 << (hash & 7)];
-    const marks = (this.#recent.marks ??= new Uint8Array(marksBytes));
+    const [at, bit] = [(hash >>> 3) % bitmapBytes, 1 << (hash & 7)];
+    const marks = (this.#recent.marks ??= new Uint8Array(bitmapBytes));
     if (((marks[at] ?? 0) & bit) !== 0) return;
     marks[at] = (marks[at] ?? 0) | bit;
     add(this.#recent, owner, bytes, 1);
@@ -75,7 +75,7 @@ export class LeftDevices {
 
   /** Charges a registered device to its owner. `device` is the cluster-wide name. */
   register(owner: string, device: string, deviceBytes: number): void {
-    const [shard, key] = this.#placeOf(device);
+    const [shard, key] = this.#locate(device);
     if (shard.has(key)) return;
     const own = this.#registered.get(owner) ?? { owner, deviceBytes, count: 0 };
     this.#registered.set(owner, own);
@@ -89,7 +89,7 @@ export class LeftDevices {
    * unregistered device.
    */
   unregister(device: string): void {
-    const [shard, key] = this.#placeOf(device);
+    const [shard, key] = this.#locate(device);
     const own = shard.get(key);
     if (own === undefined) return;
     shard.delete(key);
@@ -104,7 +104,7 @@ export class LeftDevices {
    * because each device of a fleet can be a separate login.
    */
   sweep(nowMs: number): void {
-    for (this.#turnAtMs ??= nowMs + forgetMs; nowMs >= this.#turnAtMs; this.#turnAtMs += forgetMs) {
+    for (this.#rotateAtMs ??= nowMs + forgetMs; nowMs >= this.#rotateAtMs; this.#rotateAtMs += forgetMs) {
       [this.#earlier, this.#recent] = [this.#recent, createPeriod()];
     }
     const { owners } = this.#recent;
@@ -112,7 +112,7 @@ export class LeftDevices {
   }
 
   /** Returns the shard and key of a device. The key is a small integer, which needs no heap allocation. */
-  #placeOf(device: string): readonly [shard: Map<number, Registered>, key: number] {
+  #locate(device: string): readonly [shard: Map<number, Registered>, key: number] {
     return [(this.#registrants[hashText(device, 1) % shardCount] ??= new Map()), hashText(device) >>> 2];
   }
 }

@@ -1,8 +1,8 @@
 import { Listeners, type Unlisten } from '../../base/listeners.js';
-import { hasAllRights, isListed, rightsToGrants } from './account-grants.js';
-import type { Access, FixedAccess, ListedRight, Rights } from './api.js';
+import { hasAllPermissions, isListed, permissionsToGrants } from './account-grants.js';
+import type { Access, FixedAccess, ListedPermission, Rights } from './api.js';
 import { DeviceLabels } from './device-labels.js';
-import { mergeRights, type Role } from './options.js';
+import { mergePermissions, type Role } from './options.js';
 import { Principal } from './principal.js';
 import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.js';
 import { createDeviceSet, type Labels, type Scope } from './scope.js';
@@ -102,8 +102,10 @@ export class LiveAccess implements Access {
   }
 
   principalOfRoles(name: string, roles: readonly string[]): Principal {
-    const rights = mergeRights(roles.flatMap((role) => this.fixed.rightsOfRole?.(role) ?? this.#roles.get(role) ?? []));
-    return this.#toPrincipal(name, rights, {}, this.#roleChanges.signalOf(anyRole));
+    const permissions = mergePermissions(
+      roles.flatMap((role) => this.fixed.rightsOfRole?.(role) ?? this.#roles.get(role) ?? []),
+    );
+    return this.#toPrincipal(name, permissions, {}, this.#roleChanges.signalOf(anyRole));
   }
 
   keyOf(account: string): Uint8Array | undefined {
@@ -126,14 +128,14 @@ export class LiveAccess implements Access {
     return this.#sourceOf(account).prefixOf?.(account);
   }
 
-  principalOf(account: string, wayIn?: 'translates-tenants'): Principal {
+  principalOf(account: string, entryPoint?: 'translates-tenants'): Principal {
     const principal = this.#principals.get(account) ?? this.#createPrincipal(account);
-    if (principal.scope.tenant === undefined || wayIn !== undefined) return principal;
+    if (principal.scope.tenant === undefined || entryPoint !== undefined) return principal;
     return new Principal({ name: account, grants: {}, revoked: principal.revoked });
   }
 
-  allows(account: string, right: ListedRight, name: string): boolean {
-    return !this.mustChangePassword(account) && isListed(this.rightsOf(account), right, name);
+  allows(account: string, permission: ListedPermission, name: string): boolean {
+    return !this.mustChangePassword(account) && isListed(this.rightsOf(account), permission, name);
   }
 
   listen(listener: (account: string) => void): Unlisten {
@@ -143,8 +145,8 @@ export class LiveAccess implements Access {
   #createPrincipal(name: string): Principal {
     const revoked = this.revocations.signalOf(name);
     const tenant = this.findTenantOf(name);
-    const lacksTenant = tenant === undefined && readLoginName(name).tenant !== undefined;
-    if (!this.#names.has(name) || lacksTenant) return new Principal({ name, grants: {}, revoked });
+    const isTenantMissing = tenant === undefined && readLoginName(name).tenant !== undefined;
+    if (!this.#names.has(name) || isTenantMissing) return new Principal({ name, grants: {}, revoked });
     if (this.mustChangePassword(name) || tenant?.phase !== undefined) {
       return new Principal({ name, grants: {}, scope: { tenant }, revoked });
     }
@@ -153,18 +155,18 @@ export class LiveAccess implements Access {
     return principal;
   }
 
-  #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
+  #toPrincipal(name: string, permissions: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
-    const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    const ofTenant = tenant?.deviceProtocols === true ? this.topics.ofTenants : undefined;
+    const devices = permissions.devices.length === 0 ? undefined : createDeviceSet(permissions.devices, labelsOf);
+    const tenantTopics = tenant?.deviceProtocols === true ? this.topics.ofTenants : undefined;
     // A tenant has its own topic namespace, in which edge prefixes have no meaning.
-    const [edgePrefixes, topics] = tenant === undefined ? [this.#edgePrefixes, this.topics] : [undefined, ofTenant];
+    const [edgePrefixes, topics] = tenant === undefined ? [this.#edgePrefixes, this.topics] : [undefined, tenantTopics];
     const scope = { tenant, prefix, devices, edgePrefixes, topics, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
       name,
-      grants: rightsToGrants(rights, labelsOf),
+      grants: permissionsToGrants(permissions, labelsOf),
       scope,
-      quotas: rights.quotas,
+      quotas: permissions.quotas,
       revoked,
     });
   }
@@ -196,16 +198,16 @@ function findRevocation(
   account: string,
   before: FixedAccess,
   after: FixedAccess,
-  findRights: () => Principal,
+  findPermissions: () => Principal,
 ): Revocation | undefined {
   const why = 'its account has changed';
   if (!before.accounts.has(account)) return { why, keepsSessions: true };
   const describeLogin = (source: FixedAccess): string =>
     `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)} ${source.mustChangePassword?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
-  if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) {
-    return { why, keepsSessions: true, endsWills: true, findRights };
+  if (describeLogin(before) !== describeLogin(after) || !hasAllPermissions(later, earlier)) {
+    return { why, keepsSessions: true, endsWills: true, findRights: findPermissions };
   }
   const hasSameQuotas = JSON.stringify(earlier.quotas) === JSON.stringify(later.quotas);
-  return hasSameQuotas && hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
+  return hasSameQuotas && hasAllPermissions(earlier, later) ? undefined : { why, keepsSessions: true };
 }

@@ -6,7 +6,7 @@ export const smallBytes = 262_144;
 /** Tracks the estimated heap bytes of requests that are waiting for their responses, per owner and in total. */
 export class OpenRequests {
   readonly #byOwner = new Map<string, number>();
-  #all = 0;
+  #totalBytes = 0;
 
   /**
    * Checks whether the owner stays within `smallBytes`. Such a request is always admitted, because an operator must be
@@ -17,7 +17,7 @@ export class OpenRequests {
   }
 
   isFull(limitBytes: number): boolean {
-    return this.#all >= shareOfHeap('openRequests', limitBytes);
+    return this.#totalBytes >= shareOfHeap('openRequests', limitBytes);
   }
 
   /**
@@ -36,6 +36,6 @@ export class OpenRequests {
     const own = (this.#byOwner.get(owner) ?? 0) + bytes;
     if (own > 0) this.#byOwner.set(owner, own);
     else this.#byOwner.delete(owner);
-    this.#all += bytes;
+    this.#totalBytes += bytes;
   }
 }

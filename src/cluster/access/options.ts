@@ -5,7 +5,7 @@ import { ClusterError } from '../../base/errors.js';
 import { isNodeName } from '../../base/ids.js';
 import { optionError } from '../../base/option-checks.js';
 import { AccountAccess, type KnownAccount } from './account-access.js';
-import { adminAreas, type FixedAccess, programRights, type Rights } from './api.js';
+import { adminAreas, type FixedAccess, programPermissions, type Rights } from './api.js';
 import { keyField, type KeySources, resolveKey } from './node-key.js';
 import { mergeQuotas, quotaFields } from './quota-fields.js';
 
@@ -143,15 +143,17 @@ export function resolveAccess(
     if (!isNodeName(name)) throw optionError('accounts', 'give names of nodes as names', name);
     if (name === hubName) throw optionError('accounts', hubAdvice, name);
     const account: GivenAccount = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
-    const rights = mergeRights([account, ...findRoles(`accounts.${name}`, account, checked.roles ?? {})]);
+    const permissions = mergePermissions([account, ...findRoles(`accounts.${name}`, account, checked.roles ?? {})]);
     const { key, password, prefix } = account;
     if (key === undefined && password === undefined) {
       throw new ClusterError('invalid-options', `option accounts.${name}: give a key or a password`);
     }
-    known.set(name, { key: key === undefined ? key : resolveKey(key, sources), password, rights, prefix });
+    known.set(name, { key: key === undefined ? key : resolveKey(key, sources), password, rights: permissions, prefix });
   }
-  const ofRoles = Object.entries(checked.roles ?? {}).map(([name, role]) => [name, mergeRights([role])] as const);
-  return new AccountAccess(known, new Map(ofRoles));
+  const roleEntries = Object.entries(checked.roles ?? {}).map(
+    ([name, role]) => [name, mergePermissions([role])] as const,
+  );
+  return new AccountAccess(known, new Map(roleEntries));
 }
 
 /** The reserved name by which stream sources refer to the hub of an edge. */
@@ -173,11 +175,13 @@ function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: R
 }
 
 /** Returns the union of the permissions of these roles. For `edge` and each quota, the first defined value wins. */
-export function mergeRights(given: readonly Role[]): Rights {
-  const all = (right: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
-    ...new Set(given.flatMap((one) => one[right] ?? [])),
+export function mergePermissions(given: readonly Role[]): Rights {
+  const all = (permission: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
+    ...new Set(given.flatMap((one) => one[permission] ?? [])),
   ];
-  const ofPrograms = programRights.map((right) => [right, all(right)] as const).filter(([, own]) => own.length > 0);
+  const programEntries = programPermissions
+    .map((permission) => [permission, all(permission)] as const)
+    .filter(([, own]) => own.length > 0);
   const quotas = mergeQuotas(given.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
   return {
     publish: all('publish'),
@@ -187,7 +191,7 @@ export function mergeRights(given: readonly Role[]): Rights {
     call: all('call'),
     serve: all('serve'),
     follow: all('follow'),
-    ...Object.fromEntries(ofPrograms),
+    ...Object.fromEntries(programEntries),
     devices: all('devices'),
     view: all('view'),
     manage: all('manage'),

@@ -18,16 +18,16 @@ const knownMax = 10_000;
  * The PHC string format of a hash. The bounds on the cost parameters keep a check from taking more than 128 MiB, or
  * several seconds.
  */
-const hashForm = /^\$scrypt\$ln=(1[0-7]),r=8,p=([1-5])\$([A-Za-z\d+/]{22})\$([A-Za-z\d+/]{43})$/;
+const hashPattern = /^\$scrypt\$ln=(1[0-7]),r=8,p=([1-5])\$([A-Za-z\d+/]{22})\$([A-Za-z\d+/]{43})$/;
 
 /** Checks whether a string is a password hash rather than a plain password. */
 export function isPasswordHash(text: string): boolean {
-  return hashForm.test(text);
+  return hashPattern.test(text);
 }
 
 /** Checks whether verifying a hash costs more than verifying one that a node creates. */
 export function isCostlyHash(text: string): boolean {
-  const [, ln = 0, p = 0] = hashForm.exec(text) ?? [];
+  const [, ln = 0, p = 0] = hashPattern.exec(text) ?? [];
   return 2 ** Number(ln) * Number(p) > 2 ** cost.ln * cost.p;
 }
 
@@ -40,8 +40,8 @@ export function isCostlyHash(text: string): boolean {
 export class Passwords {
   readonly #secrets: Secrets;
   readonly #scrypt: Scrypt;
-  readonly #markKey: Uint8Array;
-  readonly #inTurn = createFairSerializer();
+  readonly #fingerprintKey: Uint8Array;
+  readonly #serialize = createFairSerializer();
   /**
    * Fingerprint of the correct password, by hash. A fleet that shares one login costs one scrypt, and later guesses
    * cost none.
@@ -57,16 +57,16 @@ export class Passwords {
   constructor(secrets: Secrets, scrypt: Scrypt) {
     this.#secrets = secrets;
     this.#scrypt = scrypt;
-    this.#markKey = secrets.randomBytes(32);
+    this.#fingerprintKey = secrets.randomBytes(32);
   }
 
   /** Hashes a password with a new salt. */
   async hash(password: string, tenant?: string): Promise<string> {
     const salt = this.#secrets.randomBytes(16);
     const bytes = textToBytes(password);
-    const derived = await this.#inTurn(tenant, () => this.#scrypt(bytes, salt, cost));
-    const hash = `$scrypt$ln=${cost.ln},r=${cost.r},p=${cost.p}$${toText(salt)}$${toText(derived)}`;
-    this.#known.set(hash, this.#markOf(bytes));
+    const derived = await this.#serialize(tenant, () => this.#scrypt(bytes, salt, cost));
+    const hash = `$scrypt$ln=${cost.ln},r=${cost.r},p=${cost.p}$${toUnpaddedBase64(salt)}$${toUnpaddedBase64(derived)}`;
+    this.#known.set(hash, this.#fingerprintOf(bytes));
     return hash;
   }
 
@@ -75,10 +75,10 @@ export class Passwords {
    * `overloaded` while too many checks are waiting.
    */
   async check(stored: string, given: Uint8Array, tenant?: string): Promise<boolean> {
-    const mark = this.#markOf(given);
-    const known = isPasswordHash(stored) ? this.#known.get(stored) : this.#markOf(textToBytes(stored));
-    if (known !== undefined) return this.#secrets.isEqual(known, mark);
-    const name = toText(mark);
+    const fingerprint = this.#fingerprintOf(given);
+    const known = isPasswordHash(stored) ? this.#known.get(stored) : this.#fingerprintOf(textToBytes(stored));
+    if (known !== undefined) return this.#secrets.isEqual(known, fingerprint);
+    const name = toUnpaddedBase64(fingerprint);
     // scrypt ignores trailing zero bytes, and such a variant must not be cached as the correct password.
     if (given.at(-1) === 0 || this.#wrong.has(stored + name)) return false;
     const checks = this.#checks.get(stored) ?? new Map<string, Promise<boolean>>();
@@ -87,7 +87,7 @@ export class Passwords {
     if ((this.#waiting.get(tenant) ?? 0) >= waitingMax.all || checks.size >= waitingMax.one) {
       throw new ClusterError('overloaded', 'too many passwords wait for their check: try again');
     }
-    const check = this.#inTurn(tenant, () => this.#compare(stored, given, mark));
+    const check = this.#serialize(tenant, () => this.#compare(stored, given, fingerprint));
     this.#checks.set(stored, checks.set(name, check));
     this.#countWaiting(tenant, 1);
     try {
@@ -105,20 +105,20 @@ export class Passwords {
     else this.#waiting.delete(tenant);
   }
 
-  async #compare(hash: string, given: Uint8Array, mark: Uint8Array): Promise<boolean> {
-    const [, ln, p, salt = '', expected = ''] = hashForm.exec(hash) ?? [];
+  async #compare(hash: string, given: Uint8Array, fingerprint: Uint8Array): Promise<boolean> {
+    const [, ln, p, salt = '', expected = ''] = hashPattern.exec(hash) ?? [];
     const derived = await this.#scrypt(given, base64ToBytes(salt), { ln: Number(ln), r: cost.r, p: Number(p) });
-    const isRight = this.#secrets.isEqual(derived, base64ToBytes(expected));
-    if (isRight) this.#known.set(hash, mark);
-    else this.#wrong.set(hash + toText(mark), true);
-    return isRight;
+    const isCorrect = this.#secrets.isEqual(derived, base64ToBytes(expected));
+    if (isCorrect) this.#known.set(hash, fingerprint);
+    else this.#wrong.set(hash + toUnpaddedBase64(fingerprint), true);
+    return isCorrect;
   }
 
-  #markOf(password: Uint8Array): Uint8Array {
-    return this.#secrets.hmac(this.#markKey, password);
+  #fingerprintOf(password: Uint8Array): Uint8Array {
+    return this.#secrets.hmac(this.#fingerprintKey, password);
   }
 }
 
-function toText(bytes: Uint8Array): string {
+function toUnpaddedBase64(bytes: Uint8Array): string {
   return bytesToBase64(bytes).replaceAll('=', '');
 }

@@ -34,7 +34,7 @@ interface OwnQuotas extends Quotas {
 }
 
 /** The outcome of a login, from which a `Principal` is created. */
-export interface PrincipalFacts {
+export interface PrincipalInfo {
   /** Empty for a client that gave no name. */
   readonly name: string;
   readonly grants: Grants;
@@ -46,7 +46,7 @@ export interface PrincipalFacts {
 }
 
 /** The actions whose subject is a single string. */
-export type Right = { [A in Action]: Subjects[A] extends string ? A : never }[Action];
+export type Permission = { [A in Action]: Subjects[A] extends string ? A : never }[Action];
 
 /**
  * An authenticated caller from outside the cluster, such as an account, a device or an API token. Every entry point
@@ -73,11 +73,11 @@ export class Principal {
   /** Fires when the principal loses all permissions. The entry point MUST then close the principal's connections. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
-  readonly #token: PrincipalFacts['token'];
+  readonly #token: PrincipalInfo['token'];
   /** Lazily created twin without `scope.topics`, for `allowsAtGateway`. */
   #withoutTopics: Principal | undefined;
 
-  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalFacts) {
+  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalInfo) {
     this.name = name;
     const payer = scope.tenant && toTenantPayer(scope.tenant, { owner: name, quotas });
     this.owner = payer?.owner ?? name;
@@ -121,13 +121,17 @@ export class Principal {
   }
 
   /** Throws `unauthorized` unless the principal has the permission. */
-  require(right: Right, name: string): void {
-    if (this.allows(right, name)) return;
-    if (right === 'publish' && isReport(name, this)) throw refuseReport();
-    if (right === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
-    if (right === 'follow' && isFileStream(name)) throw refuseFileStream();
+  require(permission: Permission, name: string): void {
+    if (this.allows(permission, name)) return;
+    if (permission === 'publish' && isReport(name, this)) throw refuseReport();
+    if (permission === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
+    if (permission === 'follow' && isFileStream(name)) throw refuseFileStream();
     // An account gets `edge-publish` from its permission `publish`, so the error names that one.
-    throw this.#refuse(right === 'edge-publish' ? 'publish' : right, name, this.#token?.maker.allows(right, name));
+    throw this.#refuse(
+      permission === 'edge-publish' ? 'publish' : permission,
+      name,
+      this.#token?.maker.allows(permission, name),
+    );
   }
 
   /**
@@ -157,15 +161,15 @@ export class Principal {
     });
   }
 
-  #refuse(right: Right, name: string, isMakerAllowed = false): ClusterError {
+  #refuse(permission: Permission, name: string, isMakerAllowed = false): ClusterError {
     const token = this.#token;
-    const lack = `lacks the permission ${right} for ${JSON.stringify(name.slice(0, 200))}`;
-    let text = `${this.name} ${lack}`;
+    const missing = `lacks the permission ${permission} for ${JSON.stringify(name.slice(0, 200))}`;
+    let text = `${this.name} ${missing}`;
     if (token !== undefined && isMakerAllowed) {
       text =
         token.hasExpired() || this.revoked.cancelled
           ? `the API token ${token.id} has expired or was revoked: use a new one`
-          : `the API token ${token.id} ${lack}, although ${this.name} has it: create a token with this permission`;
+          : `the API token ${token.id} ${missing}, although ${this.name} has it: create a token with this permission`;
     }
     return new ClusterError('unauthorized', text, { ran: false });
   }
@@ -207,12 +211,12 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
     return !isClosed && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
-  'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),
+  'take-over': (request, { scope }) => (hasDevice(scope, request.device) ? request : undefined),
   'mqtt-session': (clientId) => (findTenant(clientId) === undefined ? clientId : undefined),
   'mqtt-publish': (topic, { scope }) => (isSystemMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
-  'mqtt-subscribe': (wish, { scope }) => {
-    if (isTenantMqttTopic(wish.filter)) return undefined;
-    return scope === none ? wish : findOwnFilter(scope, wish);
+  'mqtt-subscribe': (request, { scope }) => {
+    if (isTenantMqttTopic(request.filter)) return undefined;
+    return scope === none ? request : findOwnFilter(scope, request);
   },
   'mqtt-read': (topic, principal) => {
     const { scope } = principal;

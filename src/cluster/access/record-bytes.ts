@@ -55,9 +55,9 @@ export class RecordBytes {
 
   /** Adds bytes to a slot and tenant, or releases them if negative. */
   add(slot: number, tenant: string | undefined, bytes: number): void {
-    const ofSlot: ByTenant = this.#slots.get(slot) ?? new Map<string | undefined, number>();
-    this.#slots.set(slot, ofSlot);
-    add(ofSlot, tenant, bytes);
+    const slotBytes: ByTenant = this.#slots.get(slot) ?? new Map<string | undefined, number>();
+    this.#slots.set(slot, slotBytes);
+    add(slotBytes, tenant, bytes);
     add(this.#tenants, tenant, bytes);
   }
 

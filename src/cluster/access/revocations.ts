@@ -51,7 +51,7 @@ export interface LateChange {
 const timelyMs = 500;
 
 /** Checks whether a node has learned of a change so late that there may be logins from after it. */
-export function isHeardLate(atMs: number, nowMs: number): boolean {
+export function isReceivedLate(atMs: number, nowMs: number): boolean {
   return nowMs - atMs > timelyMs;
 }
 
@@ -93,13 +93,13 @@ export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedS
 }
 
 /** The last revocation of a name. */
-interface Last {
+interface LastRevocation {
   readonly count: number;
   readonly revocation: Revocation;
   /** The `count` of the last revocation that did not have `isByProgram`, or 0. */
   readonly countOfOthers: number;
   /** If this revocation exempts some logins, the last earlier one that exempted none. */
-  readonly firm: Last | undefined;
+  readonly firm: LastRevocation | undefined;
 }
 
 /**
@@ -107,7 +107,7 @@ interface Last {
  * revoked.
  */
 export class Revocations {
-  readonly #last = new BoundedMap<string, Last>(namesMax);
+  readonly #last = new BoundedMap<string, LastRevocation>(namesMax);
   /** One-time listeners, by name. */
   readonly #handles = new Map<string, Set<(reason: Revocation) => void>>();
   readonly #listeners = new Listeners<readonly [name: string, revocation: Revocation]>();
@@ -150,7 +150,7 @@ export class Revocations {
   /** Returns the last revocation of a name that does not exempt the login, if it happened after `since`. */
   find(name: string, since: number, secretSinceMs?: number): Revocation | undefined {
     const newest = this.#last.get(name);
-    const last = newest !== undefined && spares(newest.revocation, secretSinceMs) ? newest.firm : newest;
+    const last = newest !== undefined && exempts(newest.revocation, secretSinceMs) ? newest.firm : newest;
     return last !== undefined && last.count > since ? last.revocation : undefined;
   }
 
@@ -176,7 +176,7 @@ export class Revocations {
 const namesMax = 100_000;
 
 /** Checks whether a login is exempt from a revocation, because its secret is new enough. */
-function spares({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infinity): boolean {
+function exempts({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infinity): boolean {
   return secretSinceMs >= sparesSinceMs;
 }
 
@@ -185,21 +185,21 @@ class NameSignal implements RevokedSignal {
   readonly #name: string;
   readonly #secretSinceMs: number | undefined;
   /** The `Revocations.count` up to which `#reason` is current. */
-  #seen: number;
+  #checkedCount: number;
   #reason: Revocation | undefined;
 
   constructor(all: Revocations, name: string, since: number, secretSinceMs: number | undefined) {
     this.#secretSinceMs = secretSinceMs;
     this.#all = all;
     this.#name = name;
-    this.#seen = since;
+    this.#checkedCount = since;
   }
 
   /** This getter runs for every message, so it looks up the name only after a new revocation. */
   get reason(): Revocation | undefined {
-    if (this.#seen !== this.#all.count) {
-      this.#reason ??= this.#all.find(this.#name, this.#seen, this.#secretSinceMs);
-      this.#seen = this.#all.count;
+    if (this.#checkedCount !== this.#all.count) {
+      this.#reason ??= this.#all.find(this.#name, this.#checkedCount, this.#secretSinceMs);
+      this.#checkedCount = this.#all.count;
     }
     return this.#reason;
   }
@@ -215,11 +215,11 @@ class NameSignal implements RevokedSignal {
       return () => undefined;
     }
     if (this.#secretSinceMs === undefined) return this.#all.once(this.#name, handle);
-    const hear = (revocation: Revocation): void => {
-      if (spares(revocation, this.#secretSinceMs)) unlisten = this.#all.once(this.#name, hear);
+    const onRevocation = (revocation: Revocation): void => {
+      if (exempts(revocation, this.#secretSinceMs)) unlisten = this.#all.once(this.#name, onRevocation);
       else handle(revocation);
     };
-    let unlisten = this.#all.once(this.#name, hear);
+    let unlisten = this.#all.once(this.#name, onRevocation);
     return () => unlisten();
   }
 }

@@ -76,15 +76,20 @@ export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean 
   const { devices } = scope;
   if (devices === undefined) return true;
   const hasBelow = (prefix: string): boolean =>
-    isOfDevices(scope, prefix === scope.prefix ? devices : ofEdge(devices, prefix), topic.slice(prefix.length), value);
-  return isOfDevices(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
+    isTopicAllowed(
+      scope,
+      prefix === scope.prefix ? devices : toEdgeDevices(devices, prefix),
+      topic.slice(prefix.length),
+      value,
+    );
+  return isTopicAllowed(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
 }
 
 /** Like `hasTopic`, for a topic to which the scope's prefix is added after the check. */
 export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): boolean {
   const { devices, prefix } = scope;
   if (prefix === undefined) return hasTopic(scope, topic, value);
-  return devices === undefined || isOfDevices(scope, devices, topic, value);
+  return devices === undefined || isTopicAllowed(scope, devices, topic, value);
 }
 
 /**
@@ -99,7 +104,7 @@ export function hasClient(scope: Scope, topic: string, value: unknown): boolean 
     const names = ['user', 'clientId']
       .map((field) => readField(value, field))
       .filter((name) => typeof name === 'string');
-    const own = prefix === '' || prefix === scope.prefix ? devices : ofEdge(devices, prefix);
+    const own = prefix === '' || prefix === scope.prefix ? devices : toEdgeDevices(devices, prefix);
     return names.some((name) => name.includes('/') && own.has(scope.tenant === undefined ? name : toOwnName(name)));
   });
 }
@@ -116,12 +121,12 @@ export function listEdgePrefixes({ edgePrefixes }: Scope, topic: string): readon
  * Adapts a device set to the names that the edge with this prefix uses: its `boiler/b1` is `boiler/hall1/b1` at the
  * hub.
  */
-function ofEdge(devices: DeviceSet, prefix: string): DeviceSet {
+function toEdgeDevices(devices: DeviceSet, prefix: string): DeviceSet {
   return { selectors: devices.selectors, has: (device) => devices.has(device.replace('/', `${prefix}/`)) };
 }
 
 /** Returns false if a topic belongs to a tenant, or to a device outside `devices`. Other topics pass. */
-function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
+function isTopicAllowed(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
   const { hasHistory } = scope;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;
@@ -162,10 +167,10 @@ export function findOwnFilter(
   { filter, group }: Subjects['mqtt-subscribe'],
 ): Subjects['mqtt-subscribe'] | undefined {
   const levels = filter.split('/');
-  for (const wanted of prefix.split('/').slice(1)) {
+  for (const prefixLevel of prefix.split('/').slice(1)) {
     if (group === undefined && levels[0] === '#') break;
     const level = levels.shift();
-    if (level !== wanted && (level !== '+' || group !== undefined)) return undefined;
+    if (level !== prefixLevel && (level !== '+' || group !== undefined)) return undefined;
   }
   if (group !== undefined && devices !== undefined && !hasGroupFilter(devices, levels, topics)) return undefined;
   return levels.length === 0 ? undefined : { filter: levels.join('/'), group };

@@ -37,7 +37,7 @@ export const viaHeader = 'via';
  * Checks whether an event has crossed the link of an edge. It then describes another cluster, and its `source` is
  * merely the node that has the link.
  */
-export function isOfOtherCluster({ headers }: Pick<BusEvent, 'headers'>): boolean {
+export function isFromOtherCluster({ headers }: Pick<BusEvent, 'headers'>): boolean {
   return headers[viaHeader] !== undefined;
 }
 
@@ -58,7 +58,7 @@ export function isBridgeStateTopic(topic: string): boolean {
  * Prefix of the client id of `scalebus retained copy`; a number follows. It lets a broker recognize, in any MQTT
  * version, that the messages are old.
  */
-export const copierIdStart = 'scalebus-copy-';
+export const copierIdPrefix = 'scalebus-copy-';
 
 /**
  * Checks whether a service is built in. These services check no permissions, so access to them would give access to

@@ -57,24 +57,25 @@ export function findOwnEvent(tenant: string, event: BusEvent): BusEvent | undefi
 /**
  * Converts a response, or a request for a responder, to the tenant's form. A topic outside the tenant becomes empty.
  */
-export function toOwnAnswer(tenant: string, answer: BusEvent): BusEvent {
-  const { value, headers, source, captures } = answer;
-  return { topic: findOwnTopic(tenant, answer.topic) ?? '', value, headers, source, captures };
+export function toOwnMessage(tenant: string, response: BusEvent): BusEvent {
+  const { value, headers, source, captures } = response;
+  return { topic: findOwnTopic(tenant, response.topic) ?? '', value, headers, source, captures };
 }
 
 /** Returns a view of the bus that contains only the tenant's topics. Without a tenant, returns the bus itself. */
 export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
   if (tenant === undefined) return bus;
-  const up = (topic: string): string => toPublishedTopic(tenant, topic);
+  const toCluster = (topic: string): string => toPublishedTopic(tenant, topic);
   return {
-    publish: (topic, value, options) => bus.publish(up(topic), value, options),
-    publishConfirmed: async (topic, value, options) => bus.publishConfirmed(up(topic), value, options),
+    publish: (topic, value, options) => bus.publish(toCluster(topic), value, options),
+    publishConfirmed: async (topic, value, options) => bus.publishConfirmed(toCluster(topic), value, options),
     broadcast: () => {
       throw new ClusterError('unauthorized', 'a tenant cannot broadcast', { ran: false });
     },
-    request: async (topic, value, options) => toOwnAnswer(tenant, await bus.request(up(topic), value, options)),
+    request: async (topic, value, options) => toOwnMessage(tenant, await bus.request(toCluster(topic), value, options)),
     async *requestMany(topic, value, options) {
-      for await (const answer of bus.requestMany(up(topic), value, options)) yield toOwnAnswer(tenant, answer);
+      for await (const response of bus.requestMany(toCluster(topic), value, options))
+        yield toOwnMessage(tenant, response);
     },
     subscribe: (patterns, handler, options) => {
       const take = (event: BusEvent): unknown => {
@@ -84,8 +85,12 @@ export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
       return toOwnSubscription(tenant, bus.subscribe(toClusterPatterns(tenant, patterns), take, options));
     },
     respond: (patterns, handler, options) => {
-      const wanted = toClusterPatterns(tenant, patterns);
-      const responder = bus.respond(wanted, (event, context) => handler(toOwnAnswer(tenant, event), context), options);
+      const clusterPatterns = toClusterPatterns(tenant, patterns);
+      const responder = bus.respond(
+        clusterPatterns,
+        (event, context) => handler(toOwnMessage(tenant, event), context),
+        options,
+      );
       return toOwnSubscription(tenant, responder);
     },
   };

@@ -5,10 +5,10 @@ import { quotaFields } from './quota-fields.js';
 import { toClusterName } from '../../base/tenant-names.js';
 
 /** Default of `ruleBytesMax`. */
-export const usualRuleBytes = 64 * 1024 * 1024;
+export const defaultRuleBytes = 64 * 1024 * 1024;
 
 /** Default of `fileBytesMax`. */
-export const usualFileBytes = 256 * 1024 * 1024;
+export const defaultFileBytes = 256 * 1024 * 1024;
 
 /** Maximum number of histories per tenant. Together they get as much heap as one history of the operator. */
 export const tenantHistoriesMax = 4;

@@ -31,7 +31,7 @@ interface Entry {
 type Names = Readonly<Record<string, string | undefined>>;
 
 /** The result of looking up one topic. */
-interface Found {
+interface TopicMatch {
   readonly topic: string;
   readonly entry: Entry | undefined;
   readonly names: Names;
@@ -50,7 +50,7 @@ export class TopicOwners {
    */
   readonly #announced = new Map<string, string>();
   /** Cache of the last lookup, because a message for many subscribers is checked once for each of them. */
-  #last: Found | undefined;
+  #last: TopicMatch | undefined;
 
   constructor(owners: readonly TopicOwner[]) {
     for (const { topic, device, isAnnounced } of owners) {
@@ -165,7 +165,7 @@ export class TopicOwners {
     );
   }
 
-  #find(topic: string): Found {
+  #find(topic: string): TopicMatch {
     if (this.#last?.topic === topic) return this.#last;
     const entry = this.#entries.find(({ pattern }) => pattern.test(topic));
     const names = entry?.pattern.exec(topic)?.groups ?? {};
@@ -246,8 +246,8 @@ class DeviceTemplate {
 const namePattern = /\{(\w+)(?:\.{3})?\}/g;
 
 function partToPattern(part: string): string {
-  const texts = part.split(/\{\w+\}/);
-  return part === '*' ? '.+' : texts.map(escapePattern).join('([^/]+)');
+  const literals = part.split(/\{\w+\}/);
+  return part === '*' ? '.+' : literals.map(escapePattern).join('([^/]+)');
 }
 
 function fill(template: string, names: Names): string {
@@ -257,7 +257,7 @@ function fill(template: string, names: Names): string {
 /** Returns the narrowest MQTT filter that matches all topics of a template. */
 export function templateToFilter(template: string): string {
   const levels = template.split('/');
-  const fixed = levels.some(isOpenLevel) ? [...levels.slice(0, levels.findIndex(isOpenLevel)), '#'] : levels;
+  const fixed = levels.some(isMultiLevel) ? [...levels.slice(0, levels.findIndex(isMultiLevel)), '#'] : levels;
   return fixed.map((level) => (level.startsWith('{') ? '+' : level)).join('/');
 }
 
@@ -268,7 +268,7 @@ export function templateToPattern(template: string): RegExp {
 }
 
 /** Whether a level of a template stands for several levels. */
-export function isOpenLevel(level: string): boolean {
+export function isMultiLevel(level: string): boolean {
   return level === '#' || level.endsWith('...}');
 }
 
@@ -276,7 +276,7 @@ function levelToPattern(level: string): string {
   if (level === '#') return '.*';
   if (level === '+') return '[^/]*';
   const name = /^\{(\w+)/.exec(level)?.[1];
-  return name === undefined ? escapePattern(level) : `(?<${name}>${isOpenLevel(level) ? '.+' : '[^/]+'})`;
+  return name === undefined ? escapePattern(level) : `(?<${name}>${isMultiLevel(level) ? '.+' : '[^/]+'})`;
 }
 
 function escapePattern(text: string): string {

@@ -4,14 +4,14 @@ import { RateLimit } from '../../base/time/rate-limit.js';
 import { fullShare, lastShare, nearShare, shareOfHeap } from '../../base/heap-table.js';
 import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
 import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.js';
-import { HeldItems, type KeptItems } from './held-items.js';
+import { HeldItems, type RetainedItems } from './held-items.js';
 import { LateHandlers } from './late-handlers.js';
-import { LeftDevices } from './left-devices.js';
+import { LeftoverDevices } from './left-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests } from './open-requests.js';
 import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';
 import { UsageMeter } from './usage-meter.js';
-import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
+import { type HeldKind, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** The reason why an owner is refused: one of its quotas, or the heap of the node. */
 export interface UsageRefusal {
@@ -43,7 +43,7 @@ export interface UsageDeps {
 }
 
 /** The resource counts of one owner. */
-interface Tally extends Record<Held, number> {
+interface Tally extends Record<HeldKind, number> {
   holdings: number;
   bytes: number;
   /** The part of `bytes` that queued messages use. */
@@ -75,7 +75,7 @@ const holdPauseMs = 600_000;
  */
 const lightItemsBytes = 65_536;
 /** Bytes that a connection may always retain beyond its fixed cost, even while its owner is refused. */
-const freeKeptBytes = 4096;
+const freeRetainedBytes = 4096;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
 
 /**
@@ -95,7 +95,7 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
 export class Usage {
   /** Limits handlers that outlive their callers. Undefined without `readHeap`. */
   readonly late: LateHandlers | undefined;
-  readonly left = new LeftDevices();
+  readonly left = new LeftoverDevices();
   readonly records = new RecordBytes();
   readonly #limitBytes: number | undefined;
   readonly #deps: UsageDeps;
@@ -105,7 +105,7 @@ export class Usage {
   /** Estimated heap bytes of all owners. Holdings update this object directly. */
   readonly #held = { all: 0, stored: 0, left: 0 };
   /** The contexts that all holdings outside tenants share, to save an object per holding. */
-  readonly #places: Readonly<Record<'memory' | 'stored', HoldingPlace>>;
+  readonly #contexts: Readonly<Record<'memory' | 'stored', HoldingContext>>;
   readonly #requests = new OpenRequests();
   #heap: HeapReading | undefined;
   /** Memory pressure from queued payloads at the last reading, if there was any. */
@@ -132,7 +132,7 @@ export class Usage {
     const findStoredBytes = (): number => this.#held.stored;
     this.#backstop = watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, weigh, findStoredBytes });
     const memory = { held: this.#held, isStored: false, part: undefined, backstop: this.#backstop, meter: undefined };
-    this.#places = { memory, stored: { ...memory, isStored: true } };
+    this.#contexts = { memory, stored: { ...memory, isStored: true } };
   }
 
   /** Returns how full the heap is, and first refreshes the readings if they are older than `readPeriodMs`. */
@@ -158,8 +158,13 @@ export class Usage {
     tally.holdings += 1;
     const part = payer.part && this.open(payer.part, place);
     const meter = this.#findMeter(payer);
-    const usual = this.#places[place];
-    return new Holding(this, payer, tally, (part ?? meter) === undefined ? usual : { ...usual, part, meter });
+    const sharedContext = this.#contexts[place];
+    return new Holding(
+      this,
+      payer,
+      tally,
+      (part ?? meter) === undefined ? sharedContext : { ...sharedContext, part, meter },
+    );
   }
 
   /** Traffic meters, by tenant. */
@@ -175,7 +180,7 @@ export class Usage {
   }
 
   /** Returns how much of one kind an owner holds now. Some kinds are counted only while a quota limits them. */
-  countHeld(owner: string, kind: Held): number {
+  countHeld(owner: string, kind: HeldKind): number {
     return this.#tallies.get(owner)?.[kind] ?? 0;
   }
 
@@ -185,23 +190,23 @@ export class Usage {
    */
   openRequest(payer: Payer, bytes: number): () => void {
     if (!this.#requests.isSmall(payer.owner, bytes)) throwRefusal(this.#findRequestRefusal(payer, bytes));
-    return this.#keepRequest(payer, bytes);
+    return this.#chargeRequest(payer, bytes);
   }
 
   /**
    * Charges the items of a response stream to their reader, like a request. Returns `undefined` without `readHeap`. The
    * result MUST be closed.
    */
-  holdItems(payer: Payer, kept: KeptItems = 'last'): HeldItems | undefined {
+  holdItems(payer: Payer, retained: RetainedItems = 'last'): HeldItems | undefined {
     const limitBytes = this.#limitBytes;
     if (limitBytes === undefined) return undefined;
-    const keep = (bytes: number): (() => void) => this.#keepRequest(payer, bytes);
+    const keep = (bytes: number): (() => void) => this.#chargeRequest(payer, bytes);
     const open = (bytes: number): (() => void) =>
       bytes <= lightItemsBytes && !this.#requests.isFull(limitBytes) ? keep(bytes) : this.openRequest(payer, bytes);
-    return new HeldItems({ bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), open, keep }, kept);
+    return new HeldItems({ bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), open, keep }, retained);
   }
 
-  #keepRequest(payer: Payer, bytes: number): () => void {
+  #chargeRequest(payer: Payer, bytes: number): () => void {
     const { owner } = payer;
     const holding = this.open(payer);
     holding.add('connections', 0, bytes);
@@ -214,22 +219,22 @@ export class Usage {
 
   #findRequestRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const { owner } = payer;
-    if (this.#isShortFor(owner, 'connections')) return this.refuseByHeap(payer);
+    if (this.#isHeapExhaustedFor(owner, 'connections')) return this.refuseByHeap(payer);
     if (this.#requests.hasCapacity(owner, bytes, this.#heap?.limitBytes ?? Infinity)) return undefined;
     const why = `open requests take too much of the heap, so ${nameOf(owner)} must wait for answers first`;
     return this.#report({ owner, limit: 'heap', why });
   }
 
   /** Returns the reason why the owner may not hold `amount` more, if there is one, and reports it. */
-  findRefusal(payer: Payer, kind: Held, amount = 1): UsageRefusal | undefined {
+  findRefusal(payer: Payer, kind: HeldKind, amount = 1): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, kind, amount);
-    return refusal ?? (this.#isShortFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
+    return refusal ?? (this.#isHeapExhaustedFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
   }
 
-  #findQuotaRefusal(payer: Payer, kind: Held, amount: number): UsageRefusal | undefined {
+  #findQuotaRefusal(payer: Payer, kind: HeldKind, amount: number): UsageRefusal | undefined {
     const limit = quotaNames[kind];
-    const most = payer.quotas[limit];
-    if (most !== undefined && this.countHeld(payer.owner, kind) + amount > most) {
+    const max = payer.quotas[limit];
+    if (max !== undefined && this.countHeld(payer.owner, kind) + amount > max) {
       return this.#refuseByQuota(payer, limit);
     }
     return payer.part && this.#findQuotaRefusal(payer.part, kind, amount);
@@ -252,8 +257,8 @@ export class Usage {
   /** Returns the reason why a device record may not grow, if there is one, and reports it. */
   findRecordRefusal(growth: RecordGrowth): UsageRefusal | undefined {
     if (!this.hasHeavyRecords() || this.records.hasCapacity(growth)) return undefined;
-    const whose = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
-    const why = `the records of devices have nearly filled the memory or the state store of a node, so ${whose} cannot grow: remove devices or settings, or add memory or nodes`;
+    const subject = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
+    const why = `the records of devices have nearly filled the memory or the state store of a node, so ${subject} cannot grow: remove devices or settings, or add memory or nodes`;
     return this.#report({ owner: '', limit: 'heap', why });
   }
 
@@ -264,7 +269,7 @@ export class Usage {
 
   /** Checks whether the heap is currently too full to accept more from an owner. */
   isShortOfHeap(owner: string): boolean {
-    return this.#isShortFor(owner, 'sessions');
+    return this.#isHeapExhaustedFor(owner, 'sessions');
   }
 
   /**
@@ -272,7 +277,7 @@ export class Usage {
    * connections.
    */
   hasCapacityToRetain(owner: string): boolean {
-    return !this.#isShortFor(owner, 'connections');
+    return !this.#isHeapExhaustedFor(owner, 'connections');
   }
 
   /**
@@ -311,23 +316,23 @@ export class Usage {
 
   /**
    * Checks whether the publishers of other owners must wait for full queues. Call it only while there are full queues.
-   * Unless `isForEver` is set, the wait is short and rare; otherwise one subscriber could stall a whole fleet.
+   * Unless `isIndefinite` is set, the wait is short and rare; otherwise one subscriber could stall a whole fleet.
    */
-  holdsOtherOwners(isForEver: boolean): boolean {
+  holdsOtherOwners(isIndefinite: boolean): boolean {
     const now = this.#deps.clock.now();
     if (now - this.#fullAtMs >= holdPauseMs) this.#holdUntilMs = now + holdMs;
     this.#fullAtMs = now;
-    return isForEver || now < this.#holdUntilMs;
+    return isIndefinite || now < this.#holdUntilMs;
   }
 
   /**
    * Like `findRefusal`, for a message that is queued in a client's session. While all publishers are made to wait, the
    * message may also use the capacity that is reserved for the replicas of other nodes.
    */
-  findLastRefusal(payer: Payer, bytes: number, holdsForEver: boolean): UsageRefusal | undefined {
+  findLastRefusal(payer: Payer, bytes: number, holdsIndefinitely: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
-    const hasCapacity = this.holdsOtherOwners(holdsForEver) && !this.hasUsedUp(payer.owner);
+    const hasCapacity = this.holdsOtherOwners(holdsIndefinitely) && !this.hasUsedUp(payer.owner);
     return hasCapacity ? undefined : this.refuseByHeap(payer);
   }
 
@@ -348,7 +353,7 @@ export class Usage {
     return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
   }
 
-  #isShortFor(owner: string, kind: Held): boolean {
+  #isHeapExhaustedFor(owner: string, kind: HeldKind): boolean {
     // A refused message is lost, so messages are refused last, and only if that frees memory.
     if (kind === 'queued') return this.hasFullQueues(owner);
     if (this.#backstop?.refuses(owner) === true) return true;
@@ -448,7 +453,7 @@ export class Usage {
 }
 
 /** The node-wide objects that a holding updates. */
-interface HoldingPlace {
+interface HoldingContext {
   readonly held: { all: number; stored: number };
   readonly isStored: boolean;
   /** The holding of `Payer.part`, which receives the same counts but no bytes. */
@@ -461,8 +466,8 @@ interface HoldingPlace {
 export class Holding {
   readonly usage: Usage;
   readonly payer: Payer;
-  readonly #place: HoldingPlace;
-  readonly #own: Record<Held, number> = { ...noCounts };
+  readonly #context: HoldingContext;
+  readonly #own: Record<HeldKind, number> = { ...noCounts };
   /** Number of references to each shared message. */
   #shared: Map<object, number> | undefined;
   /** The owner's counts. `undefined` once the holding is closed. */
@@ -470,18 +475,18 @@ export class Holding {
   #bytes = 0;
   #queueBytes = 0;
   /** The part of `#bytes` that was charged through `keep`. */
-  #keptBytes = 0;
+  #retainedBytes = 0;
 
-  constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingPlace) {
+  constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingContext) {
     this.usage = usage;
     this.payer = payer;
     this.#tally = tally;
-    this.#place = place;
+    this.#context = place;
   }
 
   /** The traffic meter, if the owner is a tenant. */
   get meter(): UsageMeter | undefined {
-    return this.#place.meter;
+    return this.#context.meter;
   }
 
   /** Estimated heap bytes charged to this holding. */
@@ -491,7 +496,7 @@ export class Holding {
 
   /** Lets `HeapBackstop` close this external connection as a last resort. `close` MUST NOT wait for the client. */
   allowClosing(close: (why: string) => void): void {
-    if (this.#tally !== undefined) this.#place.backstop?.add(this, close);
+    if (this.#tally !== undefined) this.#context.backstop?.add(this, close);
   }
 
   /**
@@ -499,21 +504,21 @@ export class Holding {
    * capacity for them.
    */
   keep(bytes: number): boolean {
-    const needsCapacity = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
+    const needsCapacity = bytes > 0 && this.#retainedBytes + bytes > freeRetainedBytes;
     if (needsCapacity && !this.usage.hasCapacityToRetain(this.payer.owner)) return false;
-    this.#keptBytes += bytes;
+    this.#retainedBytes += bytes;
     this.add('connections', 0, bytes);
     return true;
   }
 
-  findRefusal(kind: Held, amount = 1): UsageRefusal | undefined {
+  findRefusal(kind: HeldKind, amount = 1): UsageRefusal | undefined {
     return this.usage.findRefusal(this.payer, kind, amount);
   }
 
   /** Charges an amount and its estimated heap bytes. Negative numbers release them. Does nothing after `close`. */
-  add(kind: Held, amount: number, bytes: number): void {
+  add(kind: HeldKind, amount: number, bytes: number): void {
     if (this.#tally === undefined) return;
-    this.#place.part?.add(kind, amount, 0);
+    this.#context.part?.add(kind, amount, 0);
     this.#own[kind] += amount;
     this.#tally[kind] += amount;
     this.#addBytes(this.#tally, bytes);
@@ -536,7 +541,7 @@ export class Holding {
     else own.delete(message);
     let entry = all.get(message);
     if (entry === undefined) {
-      entry = { holding: this.usage.open(this.payer, this.#place.isStored ? 'stored' : 'memory'), count: 0 };
+      entry = { holding: this.usage.open(this.payer, this.#context.isStored ? 'stored' : 'memory'), count: 0 };
       entry.holding.add('queued', 0, bytes);
       all.set(message, entry);
     }
@@ -557,8 +562,8 @@ export class Holding {
     if (tally === undefined) return;
     for (const [message, count] of this.#shared ?? []) this.share(message, -count, 0);
     this.#tally = undefined;
-    this.#place.part?.close();
-    this.#place.backstop?.remove(this);
+    this.#context.part?.close();
+    this.#context.backstop?.remove(this);
     this.meter?.countConnections(-this.#own.connections);
     tally.holdings -= 1;
     tally.queueBytes -= this.#queueBytes;
@@ -567,7 +572,7 @@ export class Holding {
   }
 
   #addBytes(tally: Tally, bytes: number): void {
-    const { held, isStored } = this.#place;
+    const { held, isStored } = this.#context;
     this.#bytes += bytes;
     tally.bytes += bytes;
     held.all += bytes;
@@ -584,8 +589,15 @@ export function throwRefusal(refusal: UsageRefusal | undefined): void {
 }
 
 /** All kinds of resources that an owner can hold. */
-export const heldKinds: readonly Held[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
-const noCounts: Record<Held, number> = { connections: 0, sessions: 0, filters: 0, devices: 0, queued: 0, retained: 0 };
+export const heldKinds: readonly HeldKind[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
+const noCounts: Record<HeldKind, number> = {
+  connections: 0,
+  sessions: 0,
+  filters: 0,
+  devices: 0,
+  queued: 0,
+  retained: 0,
+};
 
 /**
  * Returns the name that the manual uses for a quota. `retainedBytesMax` could be mistaken for the broker option of that

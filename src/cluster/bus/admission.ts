@@ -4,7 +4,7 @@ import { LocalGroups } from './local-groups.js';
 import { assertAllowed, type BusHooks } from './hooks.js';
 import type { Outlet } from './outlet.js';
 import {
-  assertTravels,
+  assertAnnounceable,
   hasOwnLane,
   lanesOfNodeMax,
   resolveSubscribeOptions,
@@ -13,7 +13,7 @@ import {
 import { createSubscriptionFilter, type SubscriptionFilter } from './subscription-filter.js';
 
 /** The bus method whose call is being admitted. */
-export type Joining = 'subscribe' | 'respond';
+export type AdmissionAction = 'subscribe' | 'respond';
 
 /** The validated options and patterns of a subscription or responder. */
 export interface Admitted {
@@ -30,7 +30,7 @@ export interface Admitted {
 export class Admission {
   readonly #deps: AdmissionDeps;
   readonly #groups = new LocalGroups();
-  #orders = 0;
+  #nextOrder = 0;
   /** Number of subscriptions that have a dedicated lane from every peer. */
   #lanes = 0;
 
@@ -42,34 +42,34 @@ export class Admission {
    * Validates and counts a new subscription or responder; the caller MUST call `leave` when it ends. Throws, and counts
    * nothing, if it is not allowed.
    */
-  admit(joining: Joining, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
+  admit(action: AdmissionAction, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
     const resolved = resolveSubscribeOptions(options);
-    const filter = this.admitUpdate(joining, patterns, options.only);
+    const filter = this.admitUpdate(action, patterns, options.only);
     this.assertTravels(resolved, filter);
-    const takesLane = joining === 'subscribe' && hasLane(resolved);
+    const takesLane = action === 'subscribe' && hasLane(resolved);
     if (takesLane) this.#assertLaneFree();
-    this.#joinGroup(joining, resolved);
+    this.#joinGroup(action, resolved);
     if (takesLane) this.#lanes += 1;
-    const order = this.#orders;
-    this.#orders += 1;
+    const order = this.#nextOrder;
+    this.#nextOrder += 1;
     return { resolved, filter, order };
   }
 
   /** Checks new patterns for an existing subscription or responder. */
   admitUpdate(
-    joining: Joining,
+    action: AdmissionAction,
     patterns: string | readonly string[],
     only: OnlyValues | undefined,
   ): SubscriptionFilter {
     const { hooks, self } = this.#deps;
     const filter = createSubscriptionFilter(patterns, only);
-    for (const { text } of filter.patterns) assertAllowed(hooks, { action: joining, topic: text, node: self });
+    for (const { text } of filter.patterns) assertAllowed(hooks, { action, topic: text, node: self });
     return filter;
   }
 
   /** Throws if the subscription could not be announced to other nodes. */
   assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
-    if (this.#deps.outlet !== undefined) assertTravels(options, filter);
+    if (this.#deps.outlet !== undefined) assertAnnounceable(options, filter);
   }
 
   /** The strategy that this node's members of a group use. */
@@ -78,9 +78,9 @@ export class Admission {
   }
 
   /** Releases the group membership and lane of a subscription or responder that has ended. */
-  leave(joining: Joining, options: ResolvedSubscribeOptions): void {
-    this.#groups.leave(options, kinds[joining]);
-    if (joining === 'subscribe' && hasLane(options)) this.#lanes -= 1;
+  leave(action: AdmissionAction, options: ResolvedSubscribeOptions): void {
+    this.#groups.leave(options, kinds[action]);
+    if (action === 'subscribe' && hasLane(options)) this.#lanes -= 1;
   }
 
   /** Throws if this node already has as many dedicated lanes as peers accept. */
@@ -92,10 +92,10 @@ export class Admission {
     );
   }
 
-  #joinGroup(joining: Joining, options: ResolvedSubscribeOptions): void {
+  #joinGroup(action: AdmissionAction, options: ResolvedSubscribeOptions): void {
     const { group, broker } = options;
     if (group !== undefined && broker) this.#deps.outlet?.checkGroup(group.name, group.strategy);
-    this.#groups.join(options, kinds[joining]);
+    this.#groups.join(options, kinds[action]);
   }
 }
 

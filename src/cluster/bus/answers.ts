@@ -28,14 +28,14 @@ export interface BusRequest {
 export const hasTopic: unique symbol = Symbol.for('scalebus.hasTopic');
 
 /** Receives the responses of one source. */
-export interface AnswerSink {
+export interface ResponseSink {
   onResponse(value: unknown, headers: Readonly<Record<string, string>>): void;
   /** Called exactly once, last, with an error if the source failed. MAY be called before `ask` returns. */
   onEnd(error: ClusterError | undefined): void;
 }
 
 /** One request in progress at one source. */
-export interface AnswerSource {
+export interface ResponseSource {
   /** Grants credit for more responses. */
   request(count: number): void;
   /** Stops the source; the sink is not called any more. */
@@ -43,7 +43,7 @@ export interface AnswerSource {
 }
 
 /** The source of a request that ended before it started. */
-export const noAnswers: AnswerSource = { request: () => undefined, cancel: () => undefined };
+export const noResponses: ResponseSource = { request: () => undefined, cancel: () => undefined };
 
 /** Number of responses that a source may send before it needs more credit. */
-export const answerCredit = 16;
+export const responseCredit = 16;

@@ -281,7 +281,7 @@ export interface BusForwarding {
    * Makes other nodes send only those events of the subscription that match the returned patterns. The subscription
    * MUST have no group, no `only` and no lane of its own.
    */
-  narrow(subscription: BusSubscription): WantedPatterns;
+  narrow(subscription: BusSubscription): RequestedPatterns;
   /**
    * Publishes with options that the caller has validated. Does nothing and returns `undefined` if the event needs the
    * general methods, because of a group, a lossless subscription on another node, a key, an expiry, a hook or a span.
@@ -290,7 +290,7 @@ export interface BusForwarding {
 }
 
 /** A reference-counted set of patterns in normal form. It ends with its subscription. */
-export interface WantedPatterns {
+export interface RequestedPatterns {
   /** Returns true if the pattern is new. */
   add(pattern: string): boolean;
   delete(pattern: string): void;

@@ -25,14 +25,14 @@ export class Audience implements BusAudience {
     this.#deps = deps;
   }
 
-  isEmpty(spelling: string, { groups, subscriptions }: Bypassed, own?: BusSubscription): boolean {
+  isEmpty(rawTopic: string, { groups, subscriptions }: Bypassed, own?: BusSubscription): boolean {
     if (this.#deps.isObserved()) return false;
-    const { topic, match } = this.#deps.delivery.find(spelling);
+    const { topic, match } = this.#deps.delivery.find(rawTopic);
     const ownPart = own && SubscriptionHandle.partOf(own);
-    const isLeftOut = match.own.plain.every(
+    const areAllExcluded = match.own.plain.every(
       (one) => one === ownPart || (one.options.id !== undefined && subscriptions.includes(one.options.id)),
     );
-    if (!isLeftOut || topic !== spelling) return false;
+    if (!areAllExcluded || topic !== rawTopic) return false;
     const outlet = this.#deps.outlet();
     const route = outlet?.find(topic);
     if (isElecting(match.own.groups, route, { exceptGroups: groups })) return false;

@@ -4,7 +4,7 @@
  */
 export class Barrier {
   /** Number of holds that are not settled yet. The barrier is open at zero. */
-  #open = 1;
+  #pendingHolds = 1;
   #failed = 0;
   /** The part of `#failed` that came from `refuse`. */
   #invalid = 0;
@@ -15,7 +15,7 @@ export class Barrier {
   #others: (() => void)[] | undefined;
 
   get isOpen(): boolean {
-    return this.#open === 0;
+    return this.#pendingHolds === 0;
   }
 
   /** Number of holds that failed because a handler threw or the event was dropped. */
@@ -35,14 +35,14 @@ export class Barrier {
   }
 
   hold(): void {
-    this.#open += 1;
+    this.#pendingHolds += 1;
   }
 
   /** Releases one hold. Releasing the last one runs the waiting callbacks, in order. */
   settle(succeeded: boolean): void {
     if (!succeeded) this.#failed += 1;
-    this.#open -= 1;
-    if (this.#open > 0 || this.#first === undefined) return;
+    this.#pendingHolds -= 1;
+    if (this.#pendingHolds > 0 || this.#first === undefined) return;
     const first = this.#first;
     const others = this.#others;
     this.#first = this.#others = undefined;

@@ -102,10 +102,10 @@ export class BusCore implements EventBus {
   readonly #hooks: BusHooks;
   readonly #outlet: Outlet | undefined;
   readonly #publisher: Publisher;
-  readonly #faults = new Listeners<BusFault>();
+  readonly #errorListeners = new Listeners<BusFault>();
   readonly #undelivered = new Listeners<Undelivered>();
   /** Callbacks of pending waits, called with the reason when the bus stops. */
-  readonly #ends = new Listeners<string>();
+  readonly #stopListeners = new Listeners<string>();
   readonly #subscribers = new Set<Subscriber>();
   readonly #admission: Admission;
   readonly #capacity: SourceCapacity;
@@ -144,7 +144,7 @@ export class BusCore implements EventBus {
       audience: this.audience,
       publisher: this.#publisher,
       hooks: this.#hooks,
-      checkRunning: () => (this.#stopped ? this.#refuseStopped() : undefined),
+      checkRunning: () => (this.#stopped ? this.#throwStopped() : undefined),
     });
     this.#host = {
       clock: deps.clock,
@@ -188,8 +188,8 @@ export class BusCore implements EventBus {
   }
 
   publish(topic: string, value: unknown, given: PublishOptions = noOptions): Receipt {
-    if (this.#stopped) this.#refuseStopped();
-    const options = given === noOptions ? given : this.#screen(given);
+    if (this.#stopped) this.#throwStopped();
+    const options = given === noOptions ? given : this.#stripMeta(given);
     const { tracing } = this;
     const receipt =
       tracing === undefined
@@ -203,9 +203,9 @@ export class BusCore implements EventBus {
    * Removes the `meta` header of an application without contexts, even from headers that it forwards. With contexts,
    * the application's view of the bus has already replaced that header.
    */
-  #screen<Options extends PublishOptions>(options: Options): Options {
-    const screened = withoutMeta(options);
-    return screened === options || this.#deps.contexts !== undefined || builtIn in options ? options : screened;
+  #stripMeta<Options extends PublishOptions>(options: Options): Options {
+    const stripped = withoutMeta(options);
+    return stripped === options || this.#deps.contexts !== undefined || builtIn in options ? options : stripped;
   }
 
   #publishTraced(tracing: Tracing, topic: string, value: unknown, options: PublishOptions): Receipt {
@@ -227,8 +227,8 @@ export class BusCore implements EventBus {
   }
 
   broadcast(pattern: string, value: unknown, options: PublishOptions = noOptions): Receipt {
-    if (this.#stopped) this.#refuseStopped();
-    return this.#publisher.broadcast(pattern, value, this.#screen(options));
+    if (this.#stopped) this.#throwStopped();
+    return this.#publisher.broadcast(pattern, value, this.#stripMeta(options));
   }
 
   publishMany(topic: string, values: Iterable<unknown>, options: PublishOptions = noOptions): Receipt {
@@ -247,14 +247,14 @@ export class BusCore implements EventBus {
   }
 
   publishConfirmed(topic: string, value: unknown, given: ConfirmOptions = {}): Promise<ConfirmReport> {
-    const options = this.#screen(given);
+    const options = this.#stripMeta(given);
     // An async function would add two promises for each event.
     if (this.#stopped || this.tracing !== undefined) return this.#confirmTraced(topic, value, options);
     return publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, options);
   }
 
   async #confirmTraced(topic: string, value: unknown, options: ConfirmOptions): Promise<ConfirmReport> {
-    if (this.#stopped) this.#refuseStopped();
+    if (this.#stopped) this.#throwStopped();
     return traceSend(must(this.tracing, 'tracing'), { operation: 'publish', topic, options }, (traced) =>
       publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, traced),
     );
@@ -297,7 +297,7 @@ export class BusCore implements EventBus {
   }
 
   request(topic: string, value: unknown, given: BusRequestOptions = noOptions): Promise<BusEvent> {
-    const options = this.#screen(given);
+    const options = this.#stripMeta(given);
     if (this.#stopped) return Promise.reject(new ClusterError('stopped', this.#stopReason));
     if (this.tracing === undefined) return this.requests.request(topic, value, options);
     return traceSend(this.tracing, { operation: 'request', topic, options }, (traced) =>
@@ -306,8 +306,8 @@ export class BusCore implements EventBus {
   }
 
   requestMany(topic: string, value: unknown, options: BusRequestManyOptions = noOptions): AsyncIterable<BusEvent> {
-    if (this.#stopped) this.#refuseStopped();
-    return this.requests.requestMany(topic, value, this.#screen(options));
+    if (this.#stopped) this.#throwStopped();
+    return this.requests.requestMany(topic, value, this.#stripMeta(options));
   }
 
   respond(
@@ -316,7 +316,7 @@ export class BusCore implements EventBus {
     options: SubscribeOptions = noSubscribeOptions,
   ): BusSubscription {
     checkFunction('the handler', handler);
-    if (this.#stopped) this.#refuseStopped();
+    if (this.#stopped) this.#throwStopped();
     const { resolved, filter, order } = this.#admission.admit('respond', patterns, options);
     const responder = new Responder(handler, {
       logger: this.#deps.logger,
@@ -334,7 +334,7 @@ export class BusCore implements EventBus {
 
   onFault(listener: (fault: BusFault) => void): Unlisten {
     checkFunction('the listener', listener);
-    return this.#faults.add(listener);
+    return this.#errorListeners.add(listener);
   }
 
   /** True if the access hook must be called for each event. */
@@ -373,7 +373,7 @@ export class BusCore implements EventBus {
 
   /** Reports an error that no caller can catch. Never throws. */
   reportFault(fault: BusFault): void {
-    this.#faults.tellEach(fault, (error) => {
+    this.#errorListeners.tellEach(fault, (error) => {
       this.#deps.logger?.error('a listener of faults has thrown', {
         node: this.#deps.self.name,
         ...thrownToFields(error),
@@ -445,7 +445,7 @@ export class BusCore implements EventBus {
       this.#outlet?.stop();
       // The lanes have reported the outcomes that they know, so expire the remaining confirmations.
       this.#deadlines.expireAll();
-      this.#ends.tell(this.#stopReason);
+      this.#stopListeners.tell(this.#stopReason);
     }
   }
 
@@ -454,7 +454,7 @@ export class BusCore implements EventBus {
    * stops listening.
    */
   #whenStopped(run: (reason: string) => void): Unlisten {
-    if (!this.#stopped) return this.#ends.add(run);
+    if (!this.#stopped) return this.#stopListeners.add(run);
     let isListening = true;
     this.#deps.clock.afterTurn(() => {
       if (isListening) run(this.#stopReason);
@@ -471,7 +471,7 @@ export class BusCore implements EventBus {
     onEnd?: (error: ClusterError | undefined) => void,
   ): BusSubscription {
     checkFunction('the handler', handler);
-    if (this.#stopped) this.#refuseStopped();
+    if (this.#stopped) this.#throwStopped();
     const { resolved, filter, order } = this.#admission.admit('subscribe', patterns, options);
     const { measureEvery } = resolved;
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
@@ -556,7 +556,7 @@ export class BusCore implements EventBus {
     return () => undefined;
   }
 
-  #refuseStopped(): never {
+  #throwStopped(): never {
     throw new ClusterError('stopped', this.#stopReason);
   }
 }

@@ -6,14 +6,14 @@ import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { busMetrics } from './bus-metrics.js';
 
 /** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
-export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
+export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
   const counters = new Map<BusFaultKind, Counter>();
   bus.onFault(({ kind, subscription, topic, error }) => {
     const counter = counters.get(kind) ?? busMetrics.faults.in(metrics, { kind });
     counters.set(kind, counter);
     counter.add();
     const isRefusal = kind === 'handler' && error.code === 'unauthorized' && error.node === undefined;
-    logger.error(isRefusal ? refusalText : texts[kind], { topic, subscription, ...thrownToFields(error) });
+    logger.error(isRefusal ? refusalMessage : messages[kind], { topic, subscription, ...thrownToFields(error) });
   });
 }
 
@@ -21,10 +21,10 @@ export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
  * Log message for an unauthorized event. The handler may never have run, so the advice to catch the error would be
  * wrong.
  */
-const refusalText =
+const refusalMessage =
   'an event was refused as unauthorized: check its sender, and the guards and middleware of its handler';
 
-const texts: Readonly<Record<BusFaultKind, string>> = {
+const messages: Readonly<Record<BusFaultKind, string>> = {
   handler: 'an event handler threw: catch the error in the handler',
   decode: 'a subscription refused the value of an event: correct the publisher or the schema',
   overflow: 'a subscription was full and has ended: make its handler faster, or choose another overflow policy',

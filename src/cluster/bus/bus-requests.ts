@@ -16,9 +16,9 @@ import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
 import type { Explanation } from './explain.js';
 import { noHeaders, SharedEvent } from './event.js';
 import { assertAllowed, type BusHooks } from './hooks.js';
-import { LocalAnswers } from './local-answers.js';
+import { LocalResponseSink } from './local-answers.js';
 import { OpenRequest, type RequestTarget } from './open-request.js';
-import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from './answers.js';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './answers.js';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import {
   checkRequestManyOptions,
@@ -107,8 +107,8 @@ export class BusRequests {
     checkRequestOptions(options);
     const pending = this.#start(topic, value, { ...options, answersMax: 1 });
     try {
-      const answer = await pending.next();
-      if (answer !== undefined) return answer;
+      const response = await pending.next();
+      if (response !== undefined) return response;
       throw (
         pending.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without an answer`)
       );
@@ -118,10 +118,10 @@ export class BusRequests {
   }
 
   requestMany(topic: string, value: unknown, options: BusRequestManyOptions): AsyncGenerator<BusEvent, void> {
-    return closableGenerator((closed) => this.#readAnswers(topic, value, options, closed));
+    return closableGenerator((closed) => this.#readResponses(topic, value, options, closed));
   }
 
-  async *#readAnswers(
+  async *#readResponses(
     topic: string,
     value: unknown,
     options: BusRequestManyOptions,
@@ -130,13 +130,13 @@ export class BusRequests {
     checkRequestManyOptions(options);
     const pending = this.#start(topic, value, options);
     closed.listen(() => pending.stop());
-    let answered = false;
+    let hasResponse = false;
     try {
-      for (let answer = await pending.next(); answer !== undefined; answer = await pending.next()) {
-        answered = true;
-        yield answer;
+      for (let response = await pending.next(); response !== undefined; response = await pending.next()) {
+        hasResponse = true;
+        yield response;
       }
-      if (!answered && !closed.cancelled && pending.lastError !== undefined) throw pending.lastError;
+      if (!hasResponse && !closed.cancelled && pending.lastError !== undefined) throw pending.lastError;
     } finally {
       this.#end(pending);
     }
@@ -146,12 +146,12 @@ export class BusRequests {
    * Serves a request from another node, with one member of each group that this node was chosen for, and with the
    * responders outside groups.
    */
-  serveRemote(request: BusRequest, source: string, sink: AnswerSink): AnswerSource {
+  serveRemote(request: BusRequest, source: string, sink: ResponseSink): ResponseSource {
     const responders = this.#choose(request.topic, { ...request, foreign: true });
     if (request.isQuestion === true) {
-      const isHere = responders.some((responder) => has(responder, request.topic));
+      const isHere = responders.some((responder) => servesTopic(responder, request.topic));
       sink.onEnd(isHere ? undefined : new ClusterError('no-responders', `${request.topic} has no responder here`));
-      return noAnswers;
+      return noResponses;
     }
     const event = new SharedEvent(request.topic, request.value, {
       headers: request.headers,
@@ -159,7 +159,7 @@ export class BusRequests {
       expiresAt: undefined,
     });
     // A connection keeps the async context of the code that opened it, which must not leak into handlers.
-    return runOutside(() => answerAll(responders, event, sink, request));
+    return runOutside(() => mergeResponders(responders, event, sink, request));
   }
 
   stop(reason: string): void {
@@ -168,10 +168,10 @@ export class BusRequests {
     for (const responder of this.#responders) this.remove(responder);
   }
 
-  #start(asked: string, value: unknown, options: BusRequestManyOptions): OpenRequest {
+  #start(rawTopic: string, value: unknown, options: BusRequestManyOptions): OpenRequest {
     const { clock, hooks, self } = this.#deps;
     // The hook gets the normal form of the topic, so that another spelling cannot bypass it.
-    const { topic } = this.#trie.find(asked);
+    const { topic } = this.#trie.find(rawTopic);
     assertAllowed(hooks, { action: 'request', topic, node: self.name });
     const { signal } = options;
     const targets = this.#findTargets(topic, value, options);
@@ -202,9 +202,9 @@ export class BusRequests {
     const given: unknown = typeof value === 'function' ? value() : value;
     const evaluated = this.#deps.checkValues ? toReceived(given) : given;
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
-    const sound = remote.filter(({ isSuspect }) => !isSuspect);
-    const targets = this.#targetsAmong(sound, topic, evaluated, options);
-    if (sound.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
+    const healthy = remote.filter(({ isSuspect }) => !isSuspect);
+    const targets = this.#targetsAmong(healthy, topic, evaluated, options);
+    if (healthy.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
     // A suspected node is usually just slow, so do not report `no-responders` without trying it.
     return this.#targetsAmong(remote, topic, evaluated, options);
   }
@@ -225,10 +225,10 @@ export class BusRequests {
     const timeoutMs = options.timeoutMs ?? requestTimeoutMs;
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined, packed });
     const targets: RequestTarget[] = here
-      .filter((responder) => has(responder, topic))
+      .filter((responder) => servesTopic(responder, topic))
       .map((responder) => ({
         node: self.name,
-        ask: (sink) => responder.handle(event, new LocalAnswers(sink, origin, checkValues), timeoutMs),
+        ask: (sink) => responder.handle(event, new LocalResponseSink(sink, origin, checkValues), timeoutMs),
       }));
     for (const responder of remote) {
       const groups = winners.get(responder.node) ?? [];
@@ -242,16 +242,16 @@ export class BusRequests {
   /**
    * Selects the responders of this node that should respond: all outside groups, and one of each group in `ask.groups`.
    */
-  #choose(topic: string, ask: LocalAsk): readonly Responder[] {
-    const wanting = this.#trie
+  #choose(topic: string, selection: LocalSelection): readonly Responder[] {
+    const matching = this.#trie
       .find(topic)
-      .match.filter((responder) => (ask.foreign ? responder.options.broker : responder.options.local))
+      .match.filter((responder) => (selection.foreign ? responder.options.broker : responder.options.local))
       .filter((responder) => responder.filter.only === undefined || responder.filter.accepts(topic));
-    const chosen = ask.plain ? wanting.filter((responder) => responder.options.group === undefined) : [];
-    for (const name of ask.groups) {
-      const members = wanting.filter((responder) => responder.options.group?.name === name);
+    const chosen = selection.plain ? matching.filter((responder) => responder.options.group === undefined) : [];
+    for (const name of selection.groups) {
+      const members = matching.filter((responder) => responder.options.group?.name === name);
       const strategy = members[0]?.options.group?.strategy ?? 'random';
-      const index = chooseCandidate(strategy, members.map(responderToCandidate), ask.key, this.#deps.random);
+      const index = chooseCandidate(strategy, members.map(responderToCandidate), selection.key, this.#deps.random);
       const member = members[index];
       if (member !== undefined) chosen.push(member);
     }
@@ -295,7 +295,7 @@ export class BusRequests {
   }
 }
 
-interface LocalAsk {
+interface LocalSelection {
   readonly foreign: boolean;
   readonly plain: boolean;
   readonly groups: readonly string[];
@@ -305,8 +305,8 @@ interface LocalAsk {
 function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
   const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.sendRequest(responder, request, sink) };
   if (!responder.isUnsure || request.groups.length > 0) return target;
-  const question = { ...request, value: null, headers: noHeaders, isQuestion: true };
-  return { ...target, question: (sink) => outlet.sendRequest(responder, question, sink) };
+  const probe = { ...request, value: null, headers: noHeaders, isQuestion: true };
+  return { ...target, question: (sink) => outlet.sendRequest(responder, probe, sink) };
 }
 
 /**
@@ -321,7 +321,7 @@ function isCandidate(
   return !remote.some(({ groups }) => groups.some(({ name }) => name === options.group?.name));
 }
 
-function has({ options }: Responder, topic: string): boolean {
+function servesTopic({ options }: Responder, topic: string): boolean {
   return options.has?.(topic) ?? true;
 }
 
@@ -338,18 +338,18 @@ function responderToCandidate(responder: Responder): Candidate {
 }
 
 /** Runs several responders of this node, and merges their responses into one source. */
-function answerAll(
+function mergeResponders(
   responders: readonly Responder[],
   event: SharedEvent,
-  sink: AnswerSink,
+  sink: ResponseSink,
   { topic, timeoutMs }: BusRequest,
-): AnswerSource {
+): ResponseSource {
   let open = responders.length;
   let lastError: ClusterError | undefined;
-  let answered = false;
+  let hasResponse = false;
   if (open === 0) {
     sink.onEnd(new ClusterError('no-responders', `${topic} has no responder here any more`));
-    return noAnswers;
+    return noResponses;
   }
   const order: number[] = [];
   const sources = responders.map((responder, index) =>
@@ -357,14 +357,14 @@ function answerAll(
       event,
       {
         onResponse: (value, headers) => {
-          answered = true;
+          hasResponse = true;
           order.push(index);
           sink.onResponse(value, headers);
         },
         onEnd: (error) => {
           lastError = error ?? lastError;
           open -= 1;
-          if (open === 0) sink.onEnd(answered ? undefined : lastError);
+          if (open === 0) sink.onEnd(hasResponse ? undefined : lastError);
         },
       },
       timeoutMs,

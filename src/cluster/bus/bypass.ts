@@ -9,7 +9,7 @@ import type {
 } from './api.js';
 import { headersBytesMax, headersMax } from '../../base/limits.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
-import { checkHeaderTexts } from './event-options.js';
+import { checkHeaderStrings } from './event-options.js';
 import type { Draft } from './hooks.js';
 
 /** The receivers that the bus skips for one event. */
@@ -96,7 +96,7 @@ export interface BusBypass {
  * Returns the options and the mark with which an event skips the chosen receivers. Throws `too-large` if the headers
  * have no space for the mark.
  */
-export function leaveOut(
+export function applyBypass(
   draft: Draft,
   choose: ChooseBypassed,
 ): { options: PublishOptions; mark?: string } & Partial<Pick<Bypassed, 'later' | 'subscriptions'>> {
@@ -107,7 +107,7 @@ export function leaveOut(
   const options = Object.assign({}, given, { exceptGroups });
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
-  if (!surelyFits(mark, given.headers)) checkHeaderTexts({ [bypassHeader]: mark, ...given.headers });
+  if (!surelyFits(mark, given.headers)) checkHeaderStrings({ [bypassHeader]: mark, ...given.headers });
   return { options, mark, later, subscriptions };
 }
 

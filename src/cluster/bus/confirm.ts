@@ -111,7 +111,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   /** The result of sending. `undefined` until `begin`. */
   #watched: Watched | undefined;
   /** The target node of each copy that has no outcome yet. */
-  readonly #open: string[] = [];
+  readonly #pendingNodes: string[] = [];
   readonly #confirmed: string[] = [];
   /** The latest failure of each node that had one. */
   #missing: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
@@ -160,15 +160,15 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     const early = this.#early ?? noOutcomes;
     this.#early = undefined;
     this.#watched = watched;
-    if (receipt.local > 0) this.#takeLocal(this.done);
-    this.#take(accepted, refused);
+    if (receipt.local > 0) this.#trackLocal(this.done);
+    this.#trackCopies(accepted, refused);
     for (const [copy, outcome] of early) this.#settle(copy, outcome);
   }
 
   /** Calls `run` once with the report: when all outcomes are known, or at the deadline. */
   whenDone(run: (report: ConfirmReport) => void): void {
     this.#onDone = run;
-    if (this.#open.length === 0) this.#end();
+    if (this.#pendingNodes.length === 0) this.#end();
   }
 
   /** Produces the report. Copies without an outcome count as having missed the deadline. */
@@ -186,11 +186,11 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
 
   #outcome(): Pick<ConfirmReport, 'confirmed' | 'missing' | 'resent'> {
     const resent = this.#resent;
-    if (this.#open.length === 0 && this.#missing === undefined && this.#confirmed.length === 1) {
+    if (this.#pendingNodes.length === 0 && this.#missing === undefined && this.#confirmed.length === 1) {
       return { confirmed: this.#confirmed, missing: noMissing, resent };
     }
     const why = (this.#missing ??= new Map());
-    for (const node of this.#open) if (!why.has(node)) why.set(node, 'deadline');
+    for (const node of this.#pendingNodes) if (!why.has(node)) why.set(node, 'deadline');
     const missing = Array.from(why, ([node, reason]) =>
       reason === 'invalid' ? ({ node, why: 'handler-failed', isFinal: true } as const) : { node, why: reason },
     );
@@ -198,21 +198,21 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     return { confirmed, missing, resent };
   }
 
-  #take(accepted: readonly EventCopy[], refused: readonly EventCopy[]): void {
-    for (const { node } of accepted) this.#open.push(node);
-    for (const copy of refused) this.#miss(copy, 'dropped');
+  #trackCopies(accepted: readonly EventCopy[], refused: readonly EventCopy[]): void {
+    for (const { node } of accepted) this.#pendingNodes.push(node);
+    for (const copy of refused) this.#recordFailure(copy, 'dropped');
   }
 
   /**
    * Records that a local subscription got the event. This node confirms immediately or, with `done`, when its handlers
    * finish.
    */
-  #takeLocal(done: Barrier | undefined): void {
+  #trackLocal(done: Barrier | undefined): void {
     if (done === undefined) {
       this.#confirmed.push(this.#self);
       return;
     }
-    this.#open.push(this.#self);
+    this.#pendingNodes.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
     done.whenOpen(() => {
       const thrown = done.isFinal ? 'invalid' : 'handler-failed';
@@ -224,15 +224,15 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
 
   #settle(copy: EventCopy, outcome: ConfirmOutcome): void {
     // After the deadline nobody waits, and no other member is chosen.
-    const at = this.#isOver ? -1 : this.#open.indexOf(copy.node);
+    const at = this.#isOver ? -1 : this.#pendingNodes.indexOf(copy.node);
     if (at < 0) return;
-    this.#open.splice(at, 1);
+    this.#pendingNodes.splice(at, 1);
     if (outcome === 'confirmed') this.#confirmed.push(copy.node);
-    else this.#miss(copy, outcome);
-    if (this.#open.length === 0) this.#end();
+    else this.#recordFailure(copy, outcome);
+    if (this.#pendingNodes.length === 0) this.#end();
   }
 
-  #miss(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
+  #recordFailure(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
     // The public API promises `handler-failed` for a full queue too. Only the bypass reports `dropped`.
     const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
     const why = outcome === 'handler-dropped' ? dropped : outcome;
@@ -242,8 +242,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     const lost = (this.#lost ??= new Set()).add(copy.node);
     const again = this.#watched?.regroup(copy.won, lost);
     if (again === undefined) return;
-    if (again.isLocal) this.#takeLocal(again.done);
-    this.#take(again.sent.accepted, again.sent.refused);
+    if (again.isLocal) this.#trackLocal(again.done);
+    this.#trackCopies(again.sent.accepted, again.sent.refused);
   }
 }
 

@@ -1,4 +1,4 @@
-import { areSound } from '../rpc/context-meta.js';
+import { areWellFormed } from '../rpc/context-meta.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
 import { requestTimeoutMs } from './bus-requests.js';
 import type { BusRequestOptions, EventBus } from './event-bus.js';
@@ -8,8 +8,8 @@ import type { BusRequestOptions, EventBus } from './event-bus.js';
  * context; messages of built-in modules carry none.
  */
 export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBus {
-  const toAsked = <Options extends BusRequestOptions>(options: Options): Options => {
-    if (!areSound(options)) return options;
+  const toRequestOptions = <Options extends BusRequestOptions>(options: Options): Options => {
+    if (!areWellFormed(options)) return options;
     const timeoutMs = contexts.limitMs(options.timeoutMs ?? requestTimeoutMs);
     // Add no signal if the caller gave a `cancel` token, because the signal would replace it.
     const signal = options.cancel === undefined ? contexts.joinSignal(options.signal) : undefined;
@@ -25,8 +25,8 @@ export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBu
     publishConfirmed: (topic, value, options = {}) => bus.publishConfirmed(topic, value, contexts.addHeaders(options)),
     publishMany: (topic, values, options = {}) => bus.publishMany(topic, values, contexts.addHeaders(options)),
     publishFrom: (topic, source, options = {}) => bus.publishFrom(topic, source, contexts.addHeaders(options)),
-    request: (topic, value, options = {}) => bus.request(topic, value, toAsked(options)),
-    requestMany: (topic, value, options = {}) => bus.requestMany(topic, value, toAsked(options)),
+    request: (topic, value, options = {}) => bus.request(topic, value, toRequestOptions(options)),
+    requestMany: (topic, value, options = {}) => bus.requestMany(topic, value, toRequestOptions(options)),
     subscribe: bus.subscribe.bind(bus),
     respond: bus.respond.bind(bus),
     observe: bus.observe.bind(bus),

@@ -3,7 +3,7 @@ import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.
 import { traceSend } from './bus-spans.js';
 import type { BusBypass } from './bypass.js';
 import { type ConfirmDeps, publishConfirmed } from './confirm.js';
-import { assertAtOnce, type BusHooks } from './hooks.js';
+import { assertSynchronous, type BusHooks } from './hooks.js';
 import type { Publisher } from './publisher.js';
 
 /** The parts of a bus that its bypass uses. */
@@ -46,6 +46,6 @@ export function createBypass(deps: BypassDeps): BusBypass {
       );
     },
     findMember: (...choice) => publisher.findMember(...choice),
-    viewOf: onDeliver && ((event, id) => assertAtOnce('onDeliver', onDeliver(event, id))),
+    viewOf: onDeliver && ((event, id) => assertSynchronous('onDeliver', onDeliver(event, id))),
   };
 }

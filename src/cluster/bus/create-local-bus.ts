@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.js';
 import { limitStacks } from '../../base/handler-bugs.js';
 import type { Random } from '../../base/random.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
-import { logBusFaults } from './bus-faults.js';
+import { logBusErrors } from './bus-faults.js';
 import { eventBusFields } from './options.js';
 import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
@@ -50,6 +50,6 @@ export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop()
   const logger = limitStacks(chosen, clock);
   // The bus ends with its process, so one epoch is enough.
   const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
-  logBusFaults(bus, logger, noMetrics);
+  logBusErrors(bus, logger, noMetrics);
   return Object.assign(bus, { stop: (): void => bus.end() });
 }

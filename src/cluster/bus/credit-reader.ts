@@ -17,7 +17,7 @@ class CreditReader implements AsyncIterator<unknown> {
   readonly #queue: BoundedQueue<unknown>;
   #listener: ((count: number) => void) | undefined;
   /** Number of requested values that the producer has not sent yet. */
-  #asked = 0;
+  #outstanding = 0;
   #hasBegun = false;
   #end: End | undefined;
   #wake: (() => void) | undefined;
@@ -30,7 +30,7 @@ class CreditReader implements AsyncIterator<unknown> {
   async next(): Promise<IteratorResult<unknown>> {
     this.#begin();
     for (;;) {
-      this.#askMore();
+      this.#requestMore();
       if (this.#queue.size > 0) return { done: false, value: this.#queue.shift() };
       if (this.#end?.kind === 'failed') throw this.#end.error;
       if (this.#end !== undefined) return { done: true, value: undefined };
@@ -54,7 +54,7 @@ class CreditReader implements AsyncIterator<unknown> {
     const request: CreditRequest<unknown> = {
       onCredit: (listener) => {
         this.#listener = listener;
-        this.#askMore();
+        this.#requestMore();
       },
       next: (item) => this.#take(item),
       complete: () => this.#finish({ kind: 'complete' }),
@@ -64,21 +64,21 @@ class CreditReader implements AsyncIterator<unknown> {
     this.#guard(() => this.#source.produce(request));
   }
 
-  #askMore(): void {
+  #requestMore(): void {
     const listener = this.#listener;
-    const more = this.#queue.max - this.#queue.size - this.#asked;
+    const more = this.#queue.max - this.#queue.size - this.#outstanding;
     if (listener === undefined || this.#end !== undefined || more * 2 < this.#queue.max) return;
-    this.#asked += more;
+    this.#outstanding += more;
     this.#guard(() => listener(more));
   }
 
   #take(item: unknown): void {
     if (this.#end !== undefined) return;
-    if (this.#asked === 0) {
-      this.#break(new ClusterError('overflow', 'a credit source sent more values than were requested'));
+    if (this.#outstanding === 0) {
+      this.#fail(new ClusterError('overflow', 'a credit source sent more values than were requested'));
       return;
     }
-    this.#asked -= 1;
+    this.#outstanding -= 1;
     this.#queue.push(item);
     this.#wakeUp();
   }
@@ -87,11 +87,11 @@ class CreditReader implements AsyncIterator<unknown> {
     try {
       run();
     } catch (error) {
-      this.#break(error);
+      this.#fail(error);
     }
   }
 
-  #break(error: unknown): void {
+  #fail(error: unknown): void {
     this.#finish({ kind: 'failed', error });
     this.#abort.abort();
   }

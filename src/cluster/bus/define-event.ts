@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
 import { checkOptionNames, describeGiven } from '../../base/option-checks.js';
-import { findTopicFault, segmentToText, topicSegment } from '../../base/topic.js';
+import { findTopicError, segmentToText, topicSegment } from '../../base/topic.js';
 import type { BusApi, BusEvent, ConfirmOptions, ConfirmReport, EventHandler, SubscribeOptions } from './api.js';
 import { conversionKey, type EventConversion, type RefusedEvent } from './event-conversion.js';
 import type { BusObservable } from './observe.js';
@@ -150,7 +150,7 @@ export function defineEvent(
 function checkTopic(topic: unknown): void {
   const text = String(topic);
   const names = text.match(placeholder) ?? [];
-  const why = findTopicFault(text.replaceAll(/\/(?:\{[A-Za-z_]\w*\}|\+|#(?=\/?$))(?=\/|$)/g, '/x'));
+  const why = findTopicError(text.replaceAll(/\/(?:\{[A-Za-z_]\w*\}|\+|#(?=\/?$))(?=\/|$)/g, '/x'));
   if (why === undefined && text === topic && text.startsWith('/') && new Set(names).size === names.length) return;
   const advice = 'begin with a slash, and give each open segment a name of its own, such as {id}';
   throw new ClusterError('invalid-topic', `${text}: ${why === undefined ? '' : `${why}; `}${advice}`);

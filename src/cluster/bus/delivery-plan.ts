@@ -39,7 +39,7 @@ export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups:
 
 /** Returns the plan for a single matching subscription, or `undefined` if the plan depends on the topic. */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
-  if (subscriber.isPlain) return new OnePlan(subscriber);
+  if (subscriber.isPlain) return new SinglePlan(subscriber);
   if (subscriber.filter.only !== undefined) return undefined;
   let plan = plansOfOne.get(subscriber);
   if (plan === undefined) {
@@ -65,23 +65,23 @@ const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
  */
 export function buildPlan(subscribers: readonly Subscriber[], topic: string | undefined): DeliveryPlan {
   if (subscribers.length === 0) return emptyPlan;
-  if (subscribers.length > 1 && areAlike(subscribers)) {
+  if (subscribers.length > 1 && arePlainAndSorted(subscribers)) {
     const recipients = toPlainRecipients(subscribers);
     return { own: recipients, foreign: recipients };
   }
-  const wanting =
+  const matching =
     topic === undefined
       ? subscribers
       : subscribers.filter(({ filter }) => filter.only === undefined || filter.accepts(topic));
-  const [only] = wanting;
-  if (wanting.length === 1 && only?.isPlain === true) return new OnePlan(only);
-  if (wanting.every(({ options }) => options.local && options.broker && !hasOwnLane(options))) {
-    const recipients = buildRecipients(wanting);
+  const [only] = matching;
+  if (matching.length === 1 && only?.isPlain === true) return new SinglePlan(only);
+  if (matching.every(({ options }) => options.local && options.broker && !hasOwnLane(options))) {
+    const recipients = buildRecipients(matching);
     return { own: recipients, foreign: recipients };
   }
   return {
-    own: buildRecipients(wanting.filter(({ options }) => options.local)),
-    foreign: buildRecipients(wanting.filter(({ options }) => options.broker && usesSharedLane(options))),
+    own: buildRecipients(matching.filter(({ options }) => options.local)),
+    foreign: buildRecipients(matching.filter(({ options }) => options.broker && usesSharedLane(options))),
   };
 }
 
@@ -89,7 +89,7 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
  * Checks whether all subscriptions are plain, have the same priority and are already sorted. This fast path needs one
  * pass; with thousands of subscriptions scattered in memory, each further pass is slow.
  */
-function areAlike(subscribers: readonly Subscriber[]): boolean {
+function arePlainAndSorted(subscribers: readonly Subscriber[]): boolean {
   const priority = subscribers[0]?.options.priority;
   let order = -Infinity;
   for (const subscriber of subscribers) {
@@ -108,7 +108,7 @@ function toPlainRecipients(plain: readonly Subscriber[]): Recipients {
  * The plan of one plain subscription, which is also its own list of recipients. Every unique topic creates one, so it
  * is a single small object.
  */
-class OnePlan implements DeliveryPlan, Recipients {
+class SinglePlan implements DeliveryPlan, Recipients {
   readonly only: Subscriber;
 
   constructor(only: Subscriber) {

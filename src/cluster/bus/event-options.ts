@@ -6,10 +6,10 @@ import type { PublishOptions } from './api.js';
 import { bypassHeader } from './bypass-mark.js';
 
 /** Names of the options that every published event may have. */
-export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
+export const eventOptionNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
 
 /**
- * Validates the options in `eventNames`. Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
+ * Validates the options in `eventOptionNames`. Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
  */
 export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
   if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {
@@ -22,10 +22,10 @@ export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: Publish
 
 function checkKey(key: string): void {
   if (typeof key !== 'string') throw optionError('key', 'give a string', key);
-  if (!isWithin(key)) throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
+  if (!isWithinByteLimit(key)) throw new ClusterError('too-large', `key: at most ${headersBytesMax} bytes are allowed`);
 }
 
-function isWithin(text: string): boolean {
+function isWithinByteLimit(text: string): boolean {
   // UTF-8 needs at most three bytes per UTF-16 code unit, so most strings need no exact count.
   return text.length * 3 <= headersBytesMax || utf8Length(text) <= headersBytesMax;
 }
@@ -37,11 +37,11 @@ function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
   if (headers[bypassHeader] !== undefined) {
     throw optionError('headers', 'give no header that the bus uses itself', bypassHeader);
   }
-  checkHeaderTexts(headers);
+  checkHeaderStrings(headers);
 }
 
 /** Throws `invalid-options` for a header that is not a string, and `too-large` for more than a receiver accepts. */
-export function checkHeaderTexts(headers: Readonly<Record<string, string>>): void {
+export function checkHeaderStrings(headers: Readonly<Record<string, string>>): void {
   let count = 0;
   let bytes = 0;
   for (const name of Object.keys(headers)) {

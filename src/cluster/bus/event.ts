@@ -102,10 +102,10 @@ export class OwnEvent implements BusEvent {
   }
 
   get captures(): Readonly<Record<string, string>> {
-    return (this.#captures ??= this.#read());
+    return (this.#captures ??= this.#readCaptures());
   }
 
-  #read(): Readonly<Record<string, string>> {
+  #readCaptures(): Readonly<Record<string, string>> {
     for (const pattern of this.#patterns) {
       const captures = readCaptures(pattern, this.topic);
       // Uses the first pattern that captured something; several patterns may match.

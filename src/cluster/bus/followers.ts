@@ -11,7 +11,7 @@ export class Followers {
   onChange: (() => void) | undefined;
   readonly #patterns = new Map<object, readonly TopicPattern[]>();
   /** Prefixes of the topics whose traces are followed. Computed on first use after a change. */
-  #beginnings: readonly string[] | undefined;
+  #tracedPrefixes: readonly string[] | undefined;
 
   set(owner: object, patterns: readonly TopicPattern[]): void {
     if (!patterns.some(isFollowing)) return this.delete(owner);
@@ -29,13 +29,15 @@ export class Followers {
 
   /** Returns false if certainly nobody follows the traces that begin on this topic. */
   mayFollow(topic: string): boolean {
-    this.#beginnings ??= [...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => beginningOf(text)))];
-    for (const beginning of this.#beginnings) if (topic.startsWith(beginning)) return true;
+    this.#tracedPrefixes ??= [
+      ...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => tracedPrefixOf(text))),
+    ];
+    for (const prefix of this.#tracedPrefixes) if (topic.startsWith(prefix)) return true;
     return !topic.startsWith('/');
   }
 
   #changed(): void {
-    this.#beginnings = undefined;
+    this.#tracedPrefixes = undefined;
     this.onChange?.();
   }
 
@@ -74,7 +76,7 @@ export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'hea
   return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));
 }
 
-function beginningOf(pattern: string): readonly string[] {
+function tracedPrefixOf(pattern: string): readonly string[] {
   return pattern.startsWith('/trace/') ? [pattern.slice('/trace'.length).replace(/\/?[*{].*/s, '')] : [];
 }
 

@@ -9,8 +9,8 @@ import { isThenable } from '../../base/thenable.js';
 export class HandlerMeter {
   readonly #clock: Clock;
   readonly #every: number;
-  readonly #lag = new Span();
-  readonly #handler = new Span();
+  readonly #lag = new DurationStats();
+  readonly #handler = new DurationStats();
   #seen = 0;
   /** How long the next event to be handled has waited in the queue. */
   #waitedMs = 0;
@@ -29,17 +29,17 @@ export class HandlerMeter {
       if ((this.#seen - 1) % this.#every !== 0) return handler(event);
       this.#lag.add(lagMs);
       const end = this.#begin();
-      let isLater = false;
+      let isAsync = false;
       try {
         const result = handler(event);
         if (!isThenable(result)) return result;
         // In some libraries `then` starts the work, so call it only once.
         const settled = Promise.resolve(result);
-        isLater = true;
+        isAsync = true;
         void settled.then(end, end);
         return settled;
       } finally {
-        if (!isLater) end();
+        if (!isAsync) end();
       }
     };
   }
@@ -71,7 +71,7 @@ export class HandlerMeter {
   }
 }
 
-class Span {
+class DurationStats {
   count = 0;
   max = 0;
   #sum = 0;

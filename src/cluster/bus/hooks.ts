@@ -39,7 +39,7 @@ export interface BusHooks {
 
 /** Calls the `allow` hook. Throws if it returns a promise, which would otherwise count as true and allow everything. */
 export function isAllowedBy(hooks: BusHooks, request: AccessRequest): boolean {
-  return hooks.allow === undefined || assertAtOnce('allow', hooks.allow(request));
+  return hooks.allow === undefined || assertSynchronous('allow', hooks.allow(request));
 }
 
 /** Throws `unauthorized` if the `allow` hook forbids the operation. */
@@ -54,13 +54,13 @@ export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: 
   return (event) => {
     // The hook may change the value in place.
     SharedEvent.forgetPacked(event);
-    const changed = assertAtOnce('onDeliver', onDeliver(event, id));
+    const changed = assertSynchronous('onDeliver', onDeliver(event, id));
     return changed === undefined ? undefined : handler(changed);
   };
 }
 
 /** Returns the result of a hook. Throws if it is a promise, because events do not wait for hooks. */
-export function assertAtOnce<T>(hook: keyof BusHooks, result: T): T {
+export function assertSynchronous<T>(hook: keyof BusHooks, result: T): T {
   if (!isThenable(result)) return result;
   Promise.resolve(result).catch(() => undefined);
   throw new ClusterError('invalid-options', `the hook ${hook} returned a promise; it must return its result at once`);

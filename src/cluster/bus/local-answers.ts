@@ -1,19 +1,19 @@
 import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
 import type { ClusterError } from '../../base/errors.js';
-import type { AnswerSink } from './answers.js';
+import type { ResponseSink } from './answers.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 
 /**
  * Converts the responses and errors of a local responder, so that the requester sees them as it would from another
  * node.
  */
-export class LocalAnswers implements AnswerSink {
-  readonly #sink: AnswerSink;
+export class LocalResponseSink implements ResponseSink {
+  readonly #sink: ResponseSink;
   readonly #origin: ErrorOrigin | undefined;
   readonly #checkValues: boolean;
 
   /** A bus without a cluster has no `origin`, and its errors pass through unchanged. */
-  constructor(sink: AnswerSink, origin: ErrorOrigin | undefined, checkValues: boolean) {
+  constructor(sink: ResponseSink, origin: ErrorOrigin | undefined, checkValues: boolean) {
     this.#sink = sink;
     this.#origin = origin;
     this.#checkValues = checkValues;

@@ -26,7 +26,7 @@ export class LocalDelivery {
   readonly #trie = new TopicTrie<Subscriber, DeliveryPlan>(buildPlan, { buildOne: buildPlanOfOne });
   readonly #random: Random;
   /** Events that handlers have published during the current delivery, in order. */
-  readonly #later = new BoundedQueue<Later>(laterMax);
+  readonly #deferred = new BoundedQueue<DeferredDelivery>(deferredMax);
   /** True while `deliver` is on the call stack. */
   #delivering = false;
 
@@ -62,11 +62,11 @@ export class LocalDelivery {
   /** Replaces the patterns of a subscription: adds the new ones first, then removes the old ones. */
   update(subscriber: Subscriber, filter: SubscriptionFilter): void {
     const old = subscriber.filter;
-    const kept = new Set(filter.patterns.map(({ text }) => text));
+    const retained = new Set(filter.patterns.map(({ text }) => text));
     subscriber.filter = filter;
     subscriber.state.revision += 1;
     for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
-    for (const pattern of old.patterns) if (!kept.has(pattern.text)) this.#trie.remove(pattern, subscriber);
+    for (const pattern of old.patterns) if (!retained.has(pattern.text)) this.#trie.remove(pattern, subscriber);
     // Invalidate cached plans, because an unchanged pattern may have a different `only` or other captures.
     this.#trie.invalidate();
   }
@@ -84,35 +84,35 @@ export class LocalDelivery {
    * recipients.
    */
   deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
-    if (this.#delivering) return this.#deliverLater({ recipients, chosen, event, done, context: captureContext() });
+    if (this.#delivering) return this.#defer({ recipients, chosen, event, done, context: captureContext() });
     this.#delivering = true;
     try {
       const taken = deliverNow(recipients, chosen, event, done);
-      this.#deliverRest();
+      this.#deliverDeferred();
       return taken;
     } finally {
       this.#delivering = false;
     }
   }
 
-  #deliverRest(): void {
-    for (let next = this.#later.shift(); next !== undefined; next = this.#later.shift()) {
+  #deliverDeferred(): void {
+    for (let next = this.#deferred.shift(); next !== undefined; next = this.#deferred.shift()) {
       next.context.runInAsyncScope(deliverNow, undefined, next.recipients, next.chosen, next.event, next.done);
       next.done?.settle(true);
     }
   }
 
-  #deliverLater(later: Later): number {
-    if (!this.#later.push(later)) return 0;
-    later.done?.hold();
-    return later.recipients.receipt.local + later.chosen.length;
+  #defer(deferred: DeferredDelivery): number {
+    if (!this.#deferred.push(deferred)) return 0;
+    deferred.done?.hold();
+    return deferred.recipients.receipt.local + deferred.chosen.length;
   }
 }
 
 /** Maximum number of events that handlers may publish during one delivery. Further events are reported as dropped. */
-const laterMax = 1_000_000;
+const deferredMax = 1_000_000;
 
-interface Later {
+interface DeferredDelivery {
   readonly context: AsyncContext;
   readonly recipients: Recipients;
   readonly chosen: readonly Subscriber[];

@@ -4,17 +4,17 @@ import { ClusterError } from '../../base/errors.js';
 import { takePackedPart } from '../../io/codec/packed-parts.js';
 import type { BusEvent } from './api.js';
 import { SharedEvent } from './event.js';
-import type { AnswerSink, AnswerSource } from './answers.js';
+import type { ResponseSink, ResponseSource } from './answers.js';
 
 /** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {
   readonly node: string;
-  readonly ask: (sink: AnswerSink) => AnswerSource;
+  readonly ask: (sink: ResponseSink) => ResponseSource;
   /**
    * Probes whether the node has a responder for the topic. If this is defined, the request is sent with `ask` only
    * after a yes.
    */
-  readonly question?: (sink: AnswerSink) => AnswerSource;
+  readonly question?: (sink: ResponseSink) => ResponseSource;
 }
 
 export interface OpenRequestOptions {
@@ -40,25 +40,25 @@ export interface OpenRequestOptions {
 export class OpenRequest {
   readonly #options: OpenRequestOptions;
   /** The source of each running target, by target index. */
-  readonly #sources = new Map<number, AnswerSource>();
+  readonly #sources = new Map<number, ResponseSource>();
   /** Responses that have not been read yet, each with the index of its target. */
-  readonly #answers: { readonly event: BusEvent; readonly source: number }[] = [];
+  readonly #responses: { readonly event: BusEvent; readonly source: number }[] = [];
   readonly #cleanups: (() => void)[] = [];
   /** Indexes of the targets that have ended. A target can end before its source is registered. */
   readonly #ended = new Set<number>();
   /** Number of targets that have not ended. */
   #open = 0;
   /** Number of open targets whose probe is still pending. */
-  #unsure = 0;
+  #probing = 0;
   /** Nodes whose probe has returned neither yes nor no. The `no-responders` error lists them. */
-  readonly #silent = new Set<string>();
+  readonly #unconfirmedNodes = new Set<string>();
   /** Whether any target got the request itself. */
   #isSent = false;
   #taken = 0;
   #over = false;
   /** The error that `next` throws once the buffered responses are read. */
   #error: ClusterError | undefined;
-  #lastFault: ClusterError | undefined;
+  #lastError: ClusterError | undefined;
   #wake: (() => void) | undefined;
   #cancelStall: (() => void) | undefined;
 
@@ -68,7 +68,7 @@ export class OpenRequest {
 
   /** The last error of a target. An error from a handler takes precedence over later errors of other kinds. */
   get lastError(): ClusterError | undefined {
-    return this.#lastFault;
+    return this.#lastError;
   }
 
   start(targets: readonly RequestTarget[]): void {
@@ -77,7 +77,7 @@ export class OpenRequest {
     this.#cleanups.push(
       clock.setTimer(deadline, () => {
         // A node that never got the request cannot run it, so it does not make the outcome unknown.
-        if (this.#open === this.#unsure) this.#finish();
+        if (this.#open === this.#probing) this.#finish();
         else this.#end(new ClusterError('deadline-exceeded', `no answer on ${topic} within ${timeoutMs} ms`));
       }),
     );
@@ -91,7 +91,7 @@ export class OpenRequest {
     targets.forEach((target, index) => {
       if (this.#over) return;
       if (target.question === undefined) this.#send(target, index);
-      else this.#sendIfWanted(target, target.question, index);
+      else this.#probeThenSend(target, target.question, index);
     });
   }
 
@@ -100,12 +100,12 @@ export class OpenRequest {
    */
   async next(): Promise<BusEvent | undefined> {
     for (;;) {
-      const answer = this.#answers.shift();
-      if (answer !== undefined) {
-        this.#sources.get(answer.source)?.request(1);
+      const response = this.#responses.shift();
+      if (response !== undefined) {
+        this.#sources.get(response.source)?.request(1);
         this.#taken += 1;
         if (this.#taken === this.#options.answersMax) this.stop();
-        return answer.event;
+        return response.event;
       }
       if (this.#error !== undefined) throw this.#error;
       if (this.#over) return undefined;
@@ -123,57 +123,58 @@ export class OpenRequest {
   /** Cancels all running targets and discards unread responses. */
   stop(): void {
     this.#end(undefined);
-    this.#answers.length = 0;
+    this.#responses.length = 0;
   }
 
   #send({ node, ask }: RequestTarget, index: number): void {
     this.#isSent = true;
-    this.#keep(index, ask(this.#sinkFor(node, index)));
+    this.#trackSource(index, ask(this.#sinkFor(node, index)));
   }
 
-  #sendIfWanted(target: RequestTarget, question: RequestTarget['ask'], index: number): void {
+  #probeThenSend(target: RequestTarget, probe: RequestTarget['ask'], index: number): void {
     const onEnd = (error: ClusterError | undefined): void => {
       if (this.#over) return;
-      this.#unsure -= 1;
-      if (error === undefined || error.code === 'no-responders') this.#silent.delete(target.node);
+      this.#probing -= 1;
+      if (error === undefined || error.code === 'no-responders') this.#unconfirmedNodes.delete(target.node);
       // After `unauthorized`, send the request anyway: it is refused in the same way, which gives the requester the
       // reason.
       if (error === undefined || error.code === 'unauthorized') this.#send(target, index);
       else this.#sinkFor(target.node, index).onEnd(undefined);
     };
-    this.#unsure += 1;
-    this.#silent.add(target.node);
-    this.#keep(index, question({ onResponse: () => undefined, onEnd }));
+    this.#probing += 1;
+    this.#unconfirmedNodes.add(target.node);
+    this.#trackSource(index, probe({ onResponse: () => undefined, onEnd }));
   }
 
   /** Ends the request when no target can respond any more. */
   #finish(): void {
     if (this.#isSent) return this.#end(undefined);
-    const doubt = this.#silent.size === 0 ? '' : `; ${[...this.#silent].join(', ')} could not be asked`;
-    this.#end(new ClusterError('no-responders', `no node responds on ${this.#options.topic}${doubt}`));
+    const unreachableNote =
+      this.#unconfirmedNodes.size === 0 ? '' : `; ${[...this.#unconfirmedNodes].join(', ')} could not be asked`;
+    this.#end(new ClusterError('no-responders', `no node responds on ${this.#options.topic}${unreachableNote}`));
   }
 
   /**
    * Registers the source of a target, unless the request or the target ended synchronously while it was being started.
    */
-  #keep(index: number, source: AnswerSource): void {
+  #trackSource(index: number, source: ResponseSource): void {
     if (this.#over) source.cancel();
     else if (!this.#ended.has(index)) this.#sources.set(index, source);
   }
 
-  #sinkFor(node: string, index: number): AnswerSink {
+  #sinkFor(node: string, index: number): ResponseSink {
     return {
       onResponse: (value, headers) => {
         if (this.#over) return;
         const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
-        this.#answers.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });
+        this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });
         this.#restartStall();
         this.#wakeUp();
       },
       onEnd: (error) => {
         this.#sources.delete(index);
         this.#ended.add(index);
-        if (error !== undefined && (isOfHandler(error) || !isOfHandler(this.#lastFault))) this.#lastFault = error;
+        if (error !== undefined && (isHandlerError(error) || !isHandlerError(this.#lastError))) this.#lastError = error;
         this.#open -= 1;
         if (this.#open === 0) this.#finish();
       },
@@ -205,6 +206,6 @@ export class OpenRequest {
 }
 
 /** Checks whether an error came from a handler, which is more informative than the failure of another node. */
-function isOfHandler(error: ClusterError | undefined): boolean {
+function isHandlerError(error: ClusterError | undefined): boolean {
   return error?.ran === true && error.code !== 'no-responders';
 }

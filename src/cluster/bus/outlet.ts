@@ -1,6 +1,6 @@
 import type { TopicPattern } from '../../base/topic.js';
 import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
-import type { AnswerSink, AnswerSource, BusRequest } from './answers.js';
+import type { ResponseSink, ResponseSource, BusRequest } from './answers.js';
 import type { ExplainedNode } from './explain.js';
 import type { BusLinkInfo } from './link-info.js';
 import type { Responder } from './responder.js';
@@ -26,7 +26,7 @@ export interface Outlet {
   /** Returns the linked nodes that respond to requests on a topic. */
   findResponders(topic: string): readonly RemoteResponder[];
   /** Sends a request to one node. `sink` gets the responses, and exactly one call of `onEnd`. */
-  sendRequest(node: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource;
+  sendRequest(node: RemoteResponder, request: BusRequest, sink: ResponseSink): ResponseSource;
   subscribed(subscriber: Subscriber): void;
   /** Announces the new filter of a subscription. `before` is the previous filter. */
   updated(subscriber: Subscriber, before: SubscriptionFilter): void;

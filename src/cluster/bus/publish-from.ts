@@ -15,7 +15,7 @@ import { captureContext } from '../../io/nodejs/async-context.js';
 import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
 import type { CreditSource } from '../rpc/credit-source.js';
 import { readCredit } from './credit-reader.js';
-import { checkEventOptions, eventNames } from './event-options.js';
+import { checkEventOptions, eventOptionNames } from './event-options.js';
 import { closeSource, type Failure, SourceReader } from './source-reader.js';
 import { overflowPolicies, queueLimit } from './subscribe-options.js';
 
@@ -292,7 +292,7 @@ function checkPublishFromOptions(options: PublishFromOptions): void {
 }
 
 const optionNames: ReadonlySet<string> = new Set<keyof PublishFromOptions>([
-  ...eventNames,
+  ...eventOptionNames,
   'overflow',
   'queueMax',
   'waitForSubscribers',

@@ -2,7 +2,7 @@ import { waitMaxMs } from '../../base/limits.js';
 import { checkNumber, checkOptionNames, checkWord, optionError } from '../../base/option-checks.js';
 import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
 import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
-import { checkEventOptions, eventNames } from './event-options.js';
+import { checkEventOptions, eventOptionNames } from './event-options.js';
 import type { BusHooks } from './hooks.js';
 import type { PublishFromOptions } from './publish-from.js';
 
@@ -38,13 +38,13 @@ export function checkHookedOptions(options: PublishOptions): void {
 
 export function checkRequestOptions(options: BusRequestOptions): void {
   checkOptionNames(options, requestNames, 'request');
-  checkAskOptions(options);
+  checkCommonRequestOptions(options);
 }
 
 export function checkRequestManyOptions(options: BusRequestManyOptions): void {
   checkOptionNames(options, requestManyNames, 'requestMany');
   const { stallMs, answersMax } = options;
-  checkAskOptions(options);
+  checkCommonRequestOptions(options);
   if (stallMs !== undefined) checkNumber('stallMs', stallMs, 0, waitMaxMs);
   if (answersMax !== undefined && !(typeof answersMax === 'number' && answersMax >= 1)) {
     throw optionError('answersMax', 'give a number of at least 1', answersMax);
@@ -59,19 +59,19 @@ export function checkConfirmOptions(options: ConfirmOptions): void {
   checkEventOptions(options);
 }
 
-const askNames: readonly (keyof BusRequestOptions)[] = [...eventNames, 'timeoutMs', 'signal', 'cancel'];
-const publishNames: ReadonlySet<string> = new Set<keyof PublishOptions>(eventNames);
-const confirmNames: ReadonlySet<string> = new Set<keyof ConfirmOptions>([...eventNames, 'level', 'timeoutMs']);
-const requestNames: ReadonlySet<string> = new Set<keyof BusRequestOptions>(askNames);
+const commonRequestNames: readonly (keyof BusRequestOptions)[] = [...eventOptionNames, 'timeoutMs', 'signal', 'cancel'];
+const publishNames: ReadonlySet<string> = new Set<keyof PublishOptions>(eventOptionNames);
+const confirmNames: ReadonlySet<string> = new Set<keyof ConfirmOptions>([...eventOptionNames, 'level', 'timeoutMs']);
+const requestNames: ReadonlySet<string> = new Set<keyof BusRequestOptions>(commonRequestNames);
 const requestManyNames: ReadonlySet<string> = new Set<keyof BusRequestManyOptions>([
-  ...askNames,
+  ...commonRequestNames,
   'answersMax',
   'stallMs',
 ]);
 
 const levels: ReadonlySet<string> = new Set<ConfirmLevel>(['written', 'delivered', 'handled']);
 
-function checkAskOptions(options: BusRequestOptions): void {
+function checkCommonRequestOptions(options: BusRequestOptions): void {
   const { timeoutMs, signal } = options;
   const cancel: unknown = options.cancel;
   checkEventOptions(options);

@@ -2,18 +2,18 @@ import { after, type Clock } from '../../base/clock.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Random } from '../../base/random.js';
 import { findBusTenant } from '../../base/tenant-names.js';
-import { findTopicFault, parsePattern } from '../../base/topic.js';
+import { findTopicError, parsePattern } from '../../base/topic.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
-import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
+import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.js';
 import type { BusEvent, CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
-import { type Bypassed, type ChooseBypassed, leaveOut } from './bypass.js';
+import { type Bypassed, type ChooseBypassed, applyBypass } from './bypass.js';
 import { bypassHeader, groupOnlyMark } from './bypass-mark.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
 import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.js';
-import { checkHeaderTexts } from './event-options.js';
+import { checkHeaderStrings } from './event-options.js';
 import type { ExplainedGroup } from './explain.js';
 import { Barrier } from './barrier.js';
-import { assertAllowed, assertAtOnce, type BusHooks, type Draft } from './hooks.js';
+import { assertAllowed, assertSynchronous, type BusHooks, type Draft } from './hooks.js';
 import { isFull, type LocalDelivery } from './local-delivery.js';
 import type {
   ConfirmListener,
@@ -47,7 +47,7 @@ export interface PublisherDeps {
  * recipients and the route to other nodes, chooses one member of each group, sends, delivers locally, and returns the
  * receipt. It keeps no state between events.
  *
- * `#publishWide` is the general path. Fast paths skip it for events without hooks or groups that stay on this node, or
+ * `#publishRouted` is the general path. Fast paths skip it for events without hooks or groups that stay on this node, or
  * that have no options and use only shared lanes.
  *
  * Invariants:
@@ -80,12 +80,12 @@ export class Publisher {
     const recipients = found.match.own;
     const route = this.#outlet?.find(found.topic);
     const hasGroups = isElecting(recipients.groups, route, options);
-    const leaves = route !== undefined && !route.empty && (!route.isPlain || route.receipt.nodes > 0);
-    if (leaves && route.isPlain && !hasGroups && isBare(options)) {
+    const hasRemoteReceivers = route !== undefined && !route.empty && (!route.isPlain || route.receipt.nodes > 0);
+    if (hasRemoteReceivers && route.isPlain && !hasGroups && isBare(options)) {
       return this.#publishPlain(found.topic, { recipients, route }, value);
     }
-    if (leaves || hasGroups) {
-      return this.#publishWide({ topic: found.topic, broadcast: false, recipients, route, options }, value);
+    if (hasRemoteReceivers || hasGroups) {
+      return this.#publishRouted({ topic: found.topic, broadcast: false, recipients, route, options }, value);
     }
     // The fast path: only subscriptions of this node outside groups, or nobody.
     if (recipients.receipt.local === 0) return emptyReceipt;
@@ -115,7 +115,7 @@ export class Publisher {
     const recipients = this.#delivery.findOverlap(patterns).own;
     const route = this.#outlet?.findOverlap(patterns);
     const topic = pattern.startsWith('/') ? pattern : `/${pattern}`;
-    return this.#publishWide({ topic, broadcast: true, recipients, route, options }, value);
+    return this.#publishRouted({ topic, broadcast: true, recipients, route, options }, value);
   }
 
   /**
@@ -126,9 +126,9 @@ export class Publisher {
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return nothingWatched;
     const evaluated = this.#evaluate(draft.value);
-    const event = this.#toWide(draft, evaluated, watch.choose, watch);
+    const event = this.#route(draft, evaluated, watch.choose, watch);
     let sent = noSend;
-    const receipt = this.#publishWide(event, evaluated, (result) => {
+    const receipt = this.#publishRouted(event, evaluated, (result) => {
       sent = result;
     });
     return {
@@ -161,7 +161,7 @@ export class Publisher {
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return emptyReceipt;
     const evaluated = this.#evaluate(draft.value);
-    return this.#publishWide(this.#toWide(draft, evaluated, choose), evaluated);
+    return this.#publishRouted(this.#route(draft, evaluated, choose), evaluated);
   }
 
   /** Hands an event to another member of one group. See `BusBypass.passOn`. */
@@ -169,16 +169,16 @@ export class Publisher {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
     if (ttlMs < 0) return nothingWatched;
-    checkHeaderTexts({ [bypassHeader]: groupOnlyMark, ...headers });
-    const broadcast = findTopicFault(topic) !== undefined;
-    const wide = {
+    checkHeaderStrings({ [bypassHeader]: groupOnlyMark, ...headers });
+    const broadcast = findTopicError(topic) !== undefined;
+    const routed = {
       topic,
       broadcast,
       options: { headers, ...(ttlMs < Infinity && { ttlMs }) },
       watch,
       mark: groupOnlyMark,
     };
-    const { sent, isLocal, done } = this.#sendAgain(wide, value, [group], new Set(except));
+    const { sent, isLocal, done } = this.#sendAgain(routed, value, [group], new Set(except));
     watch.done?.hold();
     done?.whenOpen(() => watch.done?.settle(done.failed === 0));
     done?.settle(true);
@@ -186,7 +186,7 @@ export class Publisher {
       receipt: { ...emptyReceipt, local: Number(isLocal), nodes: sent.nodes },
       accepted: sent.accepted,
       refused: sent.refused,
-      regroup: (groups, lost) => this.#sendAgain(wide, value, groups, new Set([...except, ...lost])),
+      regroup: (groups, lost) => this.#sendAgain(routed, value, groups, new Set([...except, ...lost])),
     };
   }
 
@@ -200,18 +200,18 @@ export class Publisher {
   /** The groups of a topic, and who would be chosen. */
   explainGroups(topic: string): readonly ExplainedGroup[] {
     const { own } = this.#delivery.find(topic).match;
-    const theirs = this.#outlet?.find(topic).groups ?? noGroups;
+    const remoteGroups = this.#outlet?.find(topic).groups ?? noGroups;
     const self = this.#deps.self.name;
-    return Array.from(groupNames(own.groups, theirs), (name) => {
+    return Array.from(groupNames(own.groups, remoteGroups), (name) => {
       const here = own.groups.find((group) => group.name === name);
-      const there = theirs.find((group) => group.name === name);
+      const there = remoteGroups.find((group) => group.name === name);
       const strategy = here?.strategy ?? there?.strategy ?? 'random';
       const mine = here === undefined ? [] : [{ node: self, members: here.members.length, usable: true }];
       const others = (there?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
       const winner = isFreeStrategy(strategy)
         ? undefined
         : this.#chooseNode(here, there, { key: topic, except: undefined });
-      const word = (here ?? there)?.hasOldName === true ? oldNameOf(strategy) : strategy;
+      const word = (here ?? there)?.hasOldName === true ? legacyNameOf(strategy) : strategy;
       return { name, strategy: word, members: [...mine, ...others], winner };
     });
   }
@@ -232,13 +232,13 @@ export class Publisher {
   #publishHooked(topic: string, value: unknown, options: PublishOptions): Receipt {
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return emptyReceipt;
-    return this.#publishWide(this.#toWide(draft, draft.value, undefined), draft.value);
+    return this.#publishRouted(this.#route(draft, draft.value, undefined), draft.value);
   }
 
-  #toWide(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): WideEvent {
+  #route(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): RoutedEvent {
     const { topic, match } = this.#delivery.find(draft.topic);
     const { options, mark, later, subscriptions } =
-      choose === undefined ? { options: draft.options } : leaveOut({ ...draft, topic, value }, choose);
+      choose === undefined ? { options: draft.options } : applyBypass({ ...draft, topic, value }, choose);
     const route = this.#outlet?.find(topic);
     return {
       topic,
@@ -258,7 +258,7 @@ export class Publisher {
     const draft = { topic: this.#delivery.find(topic).topic, value, options };
     this.#assertAllowed('publish', draft.topic);
     if (this.#deps.hooks.onPublish === undefined) return draft;
-    const changed = assertAtOnce('onPublish', this.#deps.hooks.onPublish(draft));
+    const changed = assertSynchronous('onPublish', this.#deps.hooks.onPublish(draft));
     if (changed !== undefined && changed.options !== options) checkHookedOptions(changed.options);
     return changed;
   }
@@ -271,25 +271,25 @@ export class Publisher {
    * The general path, for groups, options and confirmations. Device reports take it too, because they have a key and
    * headers.
    */
-  #publishWide(wide: WideEvent, value: unknown, onSent?: (result: SendResult) => void): Receipt {
-    const { recipients, route, options, watch } = wide;
-    const leaves = route !== undefined && !route.empty;
-    if (!leaves && recipients.receipt.local === 0 && recipients.groups.length === 0) return emptyReceipt;
+  #publishRouted(routed: RoutedEvent, value: unknown, onSent?: (result: SendResult) => void): Receipt {
+    const { recipients, route, options, watch } = routed;
+    const hasRemoteReceivers = route !== undefined && !route.empty;
+    if (!hasRemoteReceivers && recipients.receipt.local === 0 && recipients.groups.length === 0) return emptyReceipt;
     const evaluated = this.#evaluate(value);
-    const election = this.#elect(wide, undefined);
+    const election = this.#elect(routed, undefined);
     // To other nodes first: events that local handlers publish in response must not overtake this one.
-    const sent = leaves ? this.#send(wide, evaluated, election.winners) : noSend;
+    const sent = hasRemoteReceivers ? this.#send(routed, evaluated, election.winners) : noSend;
     onSent?.(sent);
     const expected = recipients.receipt.local + election.chosen.length;
     const event =
-      expected === 0 ? undefined : new SharedEvent(wide.topic, evaluated, this.#metadataOf(options, wide.mark));
+      expected === 0 ? undefined : new SharedEvent(routed.topic, evaluated, this.#metadataOf(options, routed.mark));
     const local = event === undefined ? 0 : this.#delivery.deliver(recipients, election.chosen, event, watch?.done);
     const dropped = sent.dropped + election.dropped + expected - local;
     return { local, nodes: sent.nodes, groups: election.groups, dropped };
   }
 
-  #send(wide: WideEvent, value: unknown, winners: Winners | undefined): SendResult {
-    const { route, options, watch, topic, broadcast, mark } = wide;
+  #send(routed: RoutedEvent, value: unknown, winners: Winners | undefined): SendResult {
+    const { route, options, watch, topic, broadcast, mark } = routed;
     if (this.#outlet === undefined) return noSend;
     return this.#outlet.send({
       route,
@@ -302,25 +302,25 @@ export class Publisher {
       ttlMs: options.ttlMs,
       winners,
       confirm: watch?.confirming,
-      later: wide.later,
-      bypassed: wide.bypassed,
+      later: routed.later,
+      bypassed: routed.bypassed,
     });
   }
 
   /** Chooses new members for groups whose copy certainly never arrived, excluding the `lost` nodes. */
   #sendAgain(
-    wide: Omit<WideEvent, 'recipients' | 'route'>,
+    routed: Omit<RoutedEvent, 'recipients' | 'route'>,
     value: unknown,
     groups: readonly string[],
     lost: ReadonlySet<string>,
   ): Regrouped {
     if (groups.length === 0 || this.#outlet === undefined) return nothingRegrouped;
     const names = new Set(groups);
-    const patterns = wide.broadcast ? parsePattern(wide.topic) : undefined;
-    const recipients = (patterns ? this.#delivery.findOverlap(patterns) : this.#delivery.find(wide.topic).match).own;
-    const route = patterns ? this.#outlet.findOverlap(patterns) : this.#outlet.find(wide.topic);
-    const again: WideEvent = {
-      ...wide,
+    const patterns = routed.broadcast ? parsePattern(routed.topic) : undefined;
+    const recipients = (patterns ? this.#delivery.findOverlap(patterns) : this.#delivery.find(routed.topic).match).own;
+    const route = patterns ? this.#outlet.findOverlap(patterns) : this.#outlet.find(routed.topic);
+    const again: RoutedEvent = {
+      ...routed,
       recipients: {
         plain: [],
         only: undefined,
@@ -335,40 +335,45 @@ export class Publisher {
       election.winners === undefined ? noSend : this.#send({ ...again, route: undefined }, value, election.winners);
     if (election.chosen.length === 0) return { sent, isLocal: false, done: undefined };
     // The barrier of the first attempt may already be open.
-    const done = wide.watch?.done === undefined ? undefined : new Barrier();
-    const event = new SharedEvent(wide.topic, value, this.#metadataOf(wide.options));
+    const done = routed.watch?.done === undefined ? undefined : new Barrier();
+    const event = new SharedEvent(routed.topic, value, this.#metadataOf(routed.options));
     // This runs in the async context of the first member's failure, which is not the publisher's.
     const isLocal = runOutside(() => this.#delivery.deliver(again.recipients, election.chosen, event, done)) > 0;
     return { sent, isLocal, done };
   }
 
-  #elect(wide: WideEvent, except: ReadonlySet<string> | undefined): Election {
-    const { recipients, route } = wide;
-    const theirs = route?.groups ?? noGroups;
-    if (!isElecting(recipients.groups, route, wide.options)) return noElection;
+  #elect(routed: RoutedEvent, except: ReadonlySet<string> | undefined): Election {
+    const { recipients, route } = routed;
+    const remoteGroups = route?.groups ?? noGroups;
+    if (!isElecting(recipients.groups, route, routed.options)) return noElection;
     const { soleMembers } = recipients;
-    if (soleMembers !== undefined && theirs.length === 0 && wide.options.exceptGroups === undefined) {
+    if (soleMembers !== undefined && remoteGroups.length === 0 && routed.options.exceptGroups === undefined) {
       return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
     }
-    const tenant = findBusTenant(wide.topic);
+    const tenant = findBusTenant(routed.topic);
     // Charge the tenant: each rule is a group, and choosing its member costs this node time even if another node runs
     // it.
-    if (tenant !== undefined) tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + theirs.length);
-    return this.#electAmongMany(wide, theirs, except);
+    if (tenant !== undefined)
+      tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
+    return this.#electAmongMany(routed, remoteGroups, except);
   }
 
-  #electAmongMany(wide: WideEvent, theirs: readonly RouteGroup[], except: ReadonlySet<string> | undefined): Election {
-    const { recipients } = wide;
-    const choice = { key: wide.options.key ?? wide.topic, except };
+  #electAmongMany(
+    routed: RoutedEvent,
+    remoteGroups: readonly RouteGroup[],
+    except: ReadonlySet<string> | undefined,
+  ): Election {
+    const { recipients } = routed;
+    const choice = { key: routed.options.key ?? routed.topic, except };
     const chosen: Subscriber[] = [];
     const byNode = new Map<string, string[]>();
     const byLane: LaneWinner[] = [];
     let groups = 0;
     let dropped = 0;
     let unreachable = 0;
-    for (const name of without(groupNames(recipients.groups, theirs), wide.options.exceptGroups)) {
+    for (const name of without(groupNames(recipients.groups, remoteGroups), routed.options.exceptGroups)) {
       const here = findGroup(recipients.groups, name);
-      const there = findGroup(theirs, name);
+      const there = findGroup(remoteGroups, name);
       const winner = this.#chooseNode(here, there, choice);
       if (winner === undefined) {
         unreachable += 1;
@@ -401,7 +406,7 @@ export class Publisher {
       if (!isEligible(member, choice)) continue;
       candidates.push(memberToCandidate(member));
     }
-    if (isPassedOver(here, candidates)) candidates.shift();
+    if (shouldSkipLocal(here, candidates)) candidates.shift();
     return candidates[chooseCandidate(strategy, candidates, choice.key, this.#deps.random)]?.name;
   }
 
@@ -418,7 +423,7 @@ export class Publisher {
 
   #ownCandidate(group: RecipientGroup): Candidate {
     const { name, epoch } = this.#deps.self;
-    const order = group.members.reduce((least, member) => Math.min(least, member.order), Number.MAX_SAFE_INTEGER);
+    const order = group.members.reduce((min, member) => Math.min(min, member.order), Number.MAX_SAFE_INTEGER);
     const inFlight = group.members.reduce((sum, member) => sum + member.inFlight, 0);
     const { members } = group;
     return { name, epoch, order, local: true, members: members.length, inFlight, isFull: members.every(isFull) };
@@ -470,7 +475,7 @@ export interface Regrouped {
 }
 
 /** An event on the general path, with its local recipients and its route. */
-interface WideEvent {
+interface RoutedEvent {
   readonly topic: string;
   readonly broadcast: boolean;
   readonly recipients: Recipients;
@@ -509,13 +514,13 @@ function groupNames(here: readonly RecipientGroup[], there: readonly RouteGroup[
 }
 
 /** Index by name for long lists of groups. It never goes stale, because the lists of plans and routes are immutable. */
-const groupPlaces = new WeakMap<object, ReadonlyMap<string, number>>();
+const groupIndexes = new WeakMap<object, ReadonlyMap<string, number>>();
 
 /** Uses an index for long lists, because a linear search for each group would take quadratic time. */
 function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
   if (groups.length < 16) return groups.find((group) => group.name === name);
-  let places = groupPlaces.get(groups);
-  if (places === undefined) groupPlaces.set(groups, (places = new Map(groups.map((group, at) => [group.name, at]))));
+  let places = groupIndexes.get(groups);
+  if (places === undefined) groupIndexes.set(groups, (places = new Map(groups.map((group, at) => [group.name, at]))));
   const place = places.get(name);
   return place === undefined ? undefined : groups[place];
 }
@@ -542,10 +547,10 @@ export function isElecting(
   route: Route | undefined,
   { exceptGroups }: PublishOptions,
 ): boolean {
-  const theirs = route?.groups ?? noGroups;
-  if (exceptGroups === undefined) return own.length + theirs.length > 0;
+  const remoteGroups = route?.groups ?? noGroups;
+  if (exceptGroups === undefined) return own.length + remoteGroups.length > 0;
   for (const { name } of own) if (!exceptGroups.includes(name)) return true;
-  for (const { name } of theirs) if (!exceptGroups.includes(name)) return true;
+  for (const { name } of remoteGroups) if (!exceptGroups.includes(name)) return true;
   return false;
 }
 
@@ -559,6 +564,6 @@ function isEligible({ usable, node }: RouteGroup['nodes'][number], { except }: N
 }
 
 /** Checks whether to skip the local members. Those of a stopping node are chosen only if no other node has a member. */
-function isPassedOver(here: RecipientGroup | undefined, candidates: readonly Candidate[]): boolean {
+function shouldSkipLocal(here: RecipientGroup | undefined, candidates: readonly Candidate[]): boolean {
   return here !== undefined && candidates.length > 1 && here.members.every(({ isLeaving }) => isLeaving);
 }

@@ -9,10 +9,10 @@ import type { LateHandlers, LateWork } from '../access/late-handlers.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
 import type { WorkLimit } from '../rpc/open-context.js';
 import type { OpenStream } from '../rpc/serving/call-drain.js';
-import { LocalAnswers } from './local-answers.js';
+import { LocalResponseSink } from './local-answers.js';
 import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
-import { answerCredit, type AnswerSink, type AnswerSource } from './answers.js';
+import { responseCredit, type ResponseSink, type ResponseSource } from './answers.js';
 import { closeSource, type Failure, SourceReader, type SourceSink } from './source-reader.js';
 import type { BusRespondContext, BusRespondHandler } from './event-bus.js';
 import type { ResolvedSubscribeOptions } from './subscribe-options.js';
@@ -24,7 +24,7 @@ import type { SubscriberHost } from './subscriber.js';
  * from this node or another.
  *
  * There is no queue: a request either starts or is refused with `overloaded`, at `concurrencyMax` or when abandoned
- * handlers hold too much memory. An accepted request gets an `AnswerRun`, which sends the handler's result, or the
+ * handlers hold too much memory. An accepted request gets an `HandlerRun`, which sends the handler's result, or the
  * items of its async iterable as far as the requester has granted credit.
  *
  * Invariants:
@@ -50,11 +50,11 @@ export class Responder {
   readonly #late: LateHandlers | undefined;
   readonly #logger: Logger;
   /** The running requests whose handler has returned an async iterable. */
-  readonly #streams = new Set<AnswerRun>();
+  readonly #streams = new Set<HandlerRun>();
   readonly #contexts: NodeContexts | undefined;
   #idleWaiters: (() => void)[] = [];
 
-  readonly #onStream = (run: AnswerRun): void => {
+  readonly #onStream = (run: HandlerRun): void => {
     this.#streams.add(run);
     if (this.options.isBuiltIn !== true) this.#host.onProgress?.();
   };
@@ -96,8 +96,8 @@ export class Responder {
   }
 
   /** Runs the handler for one request. The sink never gets a response before this method returns. */
-  handle(event: SharedEvent, sink: AnswerSink, timeoutMs: number): AnswerSource {
-    const run = new AnswerRun(this.#host.clock, sink, this.#onStream);
+  handle(event: SharedEvent, sink: ResponseSink, timeoutMs: number): ResponseSource {
+    const run = new HandlerRun(this.#host.clock, sink, this.#onStream);
     this.received += 1;
     const refusal = this.#findRefusal(event);
     if (refusal !== undefined) {
@@ -125,7 +125,7 @@ export class Responder {
     return { owner: `responder ${this.id}`, input: value, isBuiltIn: false };
   }
 
-  async #awaitHandler(event: SharedEvent, run: AnswerRun, timeoutMs: number): Promise<void> {
+  async #awaitHandler(event: SharedEvent, run: HandlerRun, timeoutMs: number): Promise<void> {
     let release: (() => void) | undefined;
     run.onAbandoned = () => void (release = this.#late?.add(run, this.#toWork(event)));
     let isDecoded = false;
@@ -157,8 +157,8 @@ export class Responder {
     }
   }
 
-  #call(event: OwnEvent, run: AnswerRun, timeoutMs: number): unknown {
-    const context = new AnswerContext(run.cancelled);
+  #call(event: OwnEvent, run: HandlerRun, timeoutMs: number): unknown {
+    const context = new HandlerContext(run.cancelled);
     if (this.#contexts === undefined) return this.#handler(event, context);
     const handle = (): unknown => this.#handler(event, context);
     if (this.options.isBuiltIn === true) return this.#contexts.leave(handle);
@@ -200,7 +200,7 @@ export interface ResponderSetup {
 }
 
 /** The context argument of a handler. The AbortSignal is created on first use. */
-class AnswerContext implements BusRespondContext {
+class HandlerContext implements BusRespondContext {
   readonly cancel: CancelToken;
   #abort: AbortController | undefined;
 
@@ -219,7 +219,7 @@ class AnswerContext implements BusRespondContext {
 }
 
 /** One execution of a handler. Sends its responses as far as the sink has granted credit. */
-class AnswerRun implements AnswerSource, SourceSink, OpenStream {
+class HandlerRun implements ResponseSource, SourceSink, OpenStream {
   readonly cancelled = new CancelSource();
   /** Called if the requester cancels before the last response. */
   onAbandoned: (() => void) | undefined;
@@ -229,9 +229,9 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   /** If set, the async context in which the handler's iterable is read. */
   handlerContext: AsyncContext | undefined;
   readonly #clock: Clock;
-  readonly #sink: AnswerSink;
-  readonly #onStream: (run: AnswerRun) => void;
-  #credit = answerCredit;
+  readonly #sink: ResponseSink;
+  readonly #onStream: (run: HandlerRun) => void;
+  #credit = responseCredit;
   /** Resumes the reader that is waiting for credit. */
   #wake: (() => void) | undefined;
   #reader: SourceReader | undefined;
@@ -240,7 +240,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   /** True once the sink has been ended or has cancelled. Nothing is sent afterwards. */
   #ended = false;
 
-  constructor(clock: Clock, sink: AnswerSink, onStream: (run: AnswerRun) => void) {
+  constructor(clock: Clock, sink: ResponseSink, onStream: (run: HandlerRun) => void) {
     this.#onStream = onStream;
     this.#clock = clock;
     this.#sink = sink;
@@ -256,7 +256,7 @@ class AnswerRun implements AnswerSource, SourceSink, OpenStream {
   }
 
   get isLocal(): boolean {
-    return this.#sink instanceof LocalAnswers;
+    return this.#sink instanceof LocalResponseSink;
   }
 
   get closing(): Promise<unknown> | undefined {
@@ -350,10 +350,10 @@ function toRemote(error: unknown): ClusterError {
   }
   const { code, cause, details, node, stack } = error;
   const where = node === undefined ? {} : { node };
-  const told = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...where });
+  const converted = new ClusterError(code, withoutCode(error.message), { cause, details, ran: true, ...where });
   // Keep the stack of the original error.
-  if (stack !== undefined) told.stack = stack;
-  return told;
+  if (stack !== undefined) converted.stack = stack;
+  return converted;
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

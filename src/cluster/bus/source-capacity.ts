@@ -25,12 +25,12 @@ export class SourceCapacity {
     const route = this.#outlet?.find(found.topic);
     if (route === undefined) return groups.every((group) => groupHasCapacity(group, undefined));
     if (this.#outlet?.hasCapacity(route) === false) return false;
-    const theirs = new Map(route.groups.map((group) => [group.name, group]));
+    const remoteGroups = new Map(route.groups.map((group) => [group.name, group]));
     for (const group of groups) {
-      if (!groupHasCapacity(group, theirs.get(group.name))) return false;
-      theirs.delete(group.name);
+      if (!groupHasCapacity(group, remoteGroups.get(group.name))) return false;
+      remoteGroups.delete(group.name);
     }
-    for (const group of theirs.values()) if (!groupHasCapacity(undefined, group)) return false;
+    for (const group of remoteGroups.values()) if (!groupHasCapacity(undefined, group)) return false;
     return true;
   }
 

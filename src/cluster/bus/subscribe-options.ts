@@ -8,7 +8,7 @@ import {
   checkWord,
   optionError,
 } from '../../base/option-checks.js';
-import { findLaneFault } from './machine/interest-row.js';
+import { findLaneError } from './machine/interest-row.js';
 import {
   type CurrentGroupStrategy,
   deprecatedGroupStrategies,
@@ -88,7 +88,7 @@ export function usesSharedLane(options: ResolvedSubscribeOptions): boolean {
  * Throws `invalid-options` if the filter of a subscription cannot be announced to peers, so that it would get no events
  * or the wrong ones.
  */
-export function assertTravels(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
+export function assertAnnounceable(options: ResolvedSubscribeOptions, filter: SubscriptionFilter): void {
   if (!options.broker) return;
   if (options.group !== undefined && filter.only !== undefined) {
     fail(
@@ -97,12 +97,12 @@ export function assertTravels(options: ResolvedSubscribeOptions, filter: Subscri
     );
   }
   if (!hasOwnLane(options)) return;
-  const fault = findLaneFault(
+  const error = findLaneError(
     filter.patterns.map(({ text }) => text),
     options.group?.name,
   );
-  if (fault === undefined) return;
-  fail('overflow', `a block subscription that gets events from other nodes has ${fault}; split it into several`);
+  if (error === undefined) return;
+  fail('overflow', `a block subscription that gets events from other nodes has ${error}; split it into several`);
 }
 
 /**

@@ -29,18 +29,18 @@ export class SubscriberState {
   onProgress: (() => void) | undefined;
   /** Called once when the bus or the `error` policy ends the subscription; `error` says why. */
   onEnd: ((error: ClusterError | undefined) => void) | undefined;
-  queue: BoundedQueue<Waiting> | undefined;
+  queue: BoundedQueue<QueuedEvent> | undefined;
   /** Number of handlers in progress. */
   running = 0;
   /**
    * Cached callbacks of the last event that no publisher waits for. Further events on the same topic reuse them, to
    * avoid allocating closures.
    */
-  settleCallbacks: Ending | undefined;
+  settleCallbacks: SettleCallbacks | undefined;
   /** The promise that the last handler returned. Cleared when any handler's promise settles. */
   lastResult: unknown;
   /** The further events whose handlers also returned `lastResult`. */
-  sharedResult: Sharing | undefined;
+  sharedResult: SharedResult | undefined;
   /** Number of drops not yet reported to `onDropped`. */
   droppedUnreported = 0;
   /** When a full queue was last logged. */
@@ -50,20 +50,20 @@ export class SubscriberState {
 }
 
 /** The callbacks for when the promise of a handler settles. */
-export interface Ending {
+export interface SettleCallbacks {
   readonly topic: string;
   readonly onHandled: () => void;
   readonly onFailed: (error: unknown) => void;
 }
 
 /** Events whose handlers have returned the same promise, as a stream's handler does for all events of one write. */
-export interface Sharing {
+export interface SharedResult {
   readonly topics: string[];
   readonly barriers: (Barrier | undefined)[];
 }
 
 /** An event in the queue of a subscription. */
-export interface Waiting {
+export interface QueuedEvent {
   readonly event: BusEvent;
   /**
    * The publisher's async context. A queued event is started when another one finishes, and must not inherit that

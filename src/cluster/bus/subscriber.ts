@@ -19,7 +19,7 @@ import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
-import { type Ending, type Sharing, SubscriberState, type Waiting } from './subscriber-state.js';
+import { type SettleCallbacks, type SharedResult, SubscriberState, type QueuedEvent } from './subscriber-state.js';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
 import { isThenable } from '../../base/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
@@ -173,7 +173,7 @@ export class Subscriber implements SubscriptionStats {
     if (event.isBypassing(this.options.id)) return true;
     this.received += 1;
     done?.hold();
-    const own = this.#takesShared ? event : this.#view(event);
+    const own = this.#takesShared ? event : this.#toOwnEvent(event);
     if (own === undefined) {
       done?.settle(false);
       return false;
@@ -225,31 +225,31 @@ export class Subscriber implements SubscriptionStats {
     if (this.inFlight === 0) this.#notifyIdle();
   }
 
-  #view(event: SharedEvent): BusEvent | undefined {
+  #toOwnEvent(event: SharedEvent): BusEvent | undefined {
     const { decode } = this.options;
     if (decode === undefined) return new OwnEvent(event, event.value, this.filter.patterns);
     try {
       return new OwnEvent(event, decode(event.value), this.filter.patterns);
     } catch (error) {
       this.#countDropped();
-      this.#fault('decode', error, event.topic);
+      this.#reportError('decode', error, event.topic);
       return undefined;
     }
   }
 
   #run(event: BusEvent, done: Barrier | undefined): void {
     let result: unknown;
-    let isLater: boolean;
+    let isAsync: boolean;
     try {
       const { tracing } = this.#host;
       if (done === undefined && tracing === undefined) result = this.#handler(event);
       else result = this.#runWatched(event, done !== undefined);
-      isLater = result instanceof Promise || isThenable(result);
+      isAsync = result instanceof Promise || isThenable(result);
     } catch (error) {
       this.#fail(event.topic, error, done);
       return;
     }
-    if (!isLater) {
+    if (!isAsync) {
       this.handled += 1;
       done?.settle(true);
       return;
@@ -273,19 +273,19 @@ export class Subscriber implements SubscriptionStats {
     const { onHandled, onFailed } =
       barrier === undefined && state.settleCallbacks?.topic === topic
         ? state.settleCallbacks
-        : this.#createEnding(topic, barrier);
+        : this.#createSettleCallbacks(topic, barrier);
     // A promise of another library may throw in `then`, or settle twice.
     void (isNativePromise(result) ? result : Promise.resolve(result)).then(onHandled, onFailed);
   }
 
-  #createEnding(topic: string, barrier: Barrier | undefined): Ending {
+  #createSettleCallbacks(topic: string, barrier: Barrier | undefined): SettleCallbacks {
     const { state } = this;
     const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
-    const ending: Ending = {
+    const ending: SettleCallbacks = {
       topic,
       onHandled: onHandled ?? this.#toOnHandled(barrier),
       onFailed: (error) => {
-        this.#forget();
+        this.#clearLastResult();
         this.#finish();
         this.#fail(topic, error, barrier);
       },
@@ -296,7 +296,7 @@ export class Subscriber implements SubscriptionStats {
 
   #toOnHandled(barrier: Barrier | undefined): () => void {
     return () => {
-      this.#forget();
+      this.#clearLastResult();
       this.#succeed(barrier);
     };
   }
@@ -305,8 +305,8 @@ export class Subscriber implements SubscriptionStats {
    * Waits for a promise on behalf of all further events that return it, so that they need no promises or closures of
    * their own.
    */
-  #share(result: Promise<unknown>): Sharing {
-    const sharing: Sharing = { topics: [], barriers: [] };
+  #share(result: Promise<unknown>): SharedResult {
+    const sharing: SharedResult = { topics: [], barriers: [] };
     void result.then(
       () => {
         for (const barrier of sharing.barriers) this.#succeed(barrier);
@@ -326,7 +326,7 @@ export class Subscriber implements SubscriptionStats {
    * Stops sharing the last promise. Its first event finishes before the others, so no event can join them while they
    * finish.
    */
-  #forget(): void {
+  #clearLastResult(): void {
     const { state } = this;
     state.lastResult = state.sharedResult = undefined;
   }
@@ -346,11 +346,11 @@ export class Subscriber implements SubscriptionStats {
 
   #finish(): void {
     this.state.running -= 1;
-    this.#goOn();
+    this.#advance();
   }
 
   /** Starts queued events, and notifies those who wait for capacity, idleness or progress. */
-  #goOn(): void {
+  #advance(): void {
     const { state } = this;
     this.#pump();
     if (state.capacityWaiters !== undefined && this.hasCapacity) this.#notifyCapacity();
@@ -361,17 +361,17 @@ export class Subscriber implements SubscriptionStats {
 
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
-    if (this.options.reportsFailures !== true) this.#fault('handler', error, topic);
+    if (this.options.reportsFailures !== true) this.#reportError('handler', error, topic);
     if (isBadMessage(error)) done?.refuse();
     else done?.settle(false);
   }
 
-  #fault(kind: BusFaultKind, thrown: unknown, topic?: string): void {
+  #reportError(kind: BusFaultKind, thrown: unknown, topic?: string): void {
     const error = ClusterError.from(thrown, kind === 'decode' ? 'invalid-value' : 'handler-failed');
     this.#host.onFault({ kind, subscription: this.id, topic, error });
   }
 
-  #enqueue(waiting: Waiting, isPromised: boolean): boolean {
+  #enqueue(waiting: QueuedEvent, isPromised: boolean): boolean {
     const { overflow, queueMax } = this.options;
     const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneCapacityMax : 0)));
     if (overflow === 'block' ? !isPromised && !this.hasCapacity : queue.size >= queueMax) {
@@ -389,7 +389,7 @@ export class Subscriber implements SubscriptionStats {
       this.#drop(waiting);
       return false;
     }
-    if (waiting.before !== undefined && !waiting.before.isOpen) waiting.before.whenOpen(() => this.#goOn());
+    if (waiting.before !== undefined && !waiting.before.isOpen) waiting.before.whenOpen(() => this.#advance());
     return true;
   }
 
@@ -425,17 +425,17 @@ export class Subscriber implements SubscriptionStats {
     }
   }
 
-  #isStale(waiting: Waiting): boolean {
+  #isStale(waiting: QueuedEvent): boolean {
     if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
     return waiting.revision !== this.revision && !this.filter.accepts(waiting.event.topic);
   }
 
-  #drop(waiting: Waiting): void {
+  #drop(waiting: QueuedEvent): void {
     this.#countDropped();
     waiting.done?.drop();
   }
 
-  #dropForCapacity(waiting: Waiting): void {
+  #dropForCapacity(waiting: QueuedEvent): void {
     this.#drop(waiting);
     if (!this.options.warnsOfDrops) return;
     const { state } = this;
@@ -465,9 +465,9 @@ export class Subscriber implements SubscriptionStats {
   #callListener(call: () => unknown): void {
     try {
       const result = call();
-      if (isThenable(result)) Promise.resolve(result).catch((error: unknown) => this.#fault('listener', error));
+      if (isThenable(result)) Promise.resolve(result).catch((error: unknown) => this.#reportError('listener', error));
     } catch (error) {
-      this.#fault('listener', error);
+      this.#reportError('listener', error);
     }
   }
 

@@ -26,17 +26,17 @@ export interface SubscriptionFilter {
 
 /** Parses and validates the patterns that a caller passes. Throws `invalid-topic`. */
 export function createSubscriptionFilter(patterns: string | readonly string[], only?: OnlyValues): SubscriptionFilter {
-  const texts = typeof patterns === 'string' ? [patterns] : patterns;
+  const strings = typeof patterns === 'string' ? [patterns] : patterns;
   // JavaScript callers may pass anything. A mistake must fail here, not later in every publish.
-  if (!Array.isArray(texts) || texts.length === 0 || texts.some((text) => typeof text !== 'string')) {
+  if (!Array.isArray(strings) || strings.length === 0 || strings.some((text) => typeof text !== 'string')) {
     throw new ClusterError('invalid-topic', 'give a pattern or a list of patterns');
   }
   if (only !== undefined) checkOnly(only);
-  const parsed = uniquePatterns(texts.flatMap((text) => parsePattern(text)));
+  const parsed = uniquePatterns(strings.flatMap((text) => parsePattern(text)));
   const [first] = parsed;
   return parsed.length === 1 && first instanceof PlainPattern && only === undefined
-    ? new OnePattern(first.text)
-    : new Patterns(parsed, only);
+    ? new SinglePatternFilter(first.text)
+    : new MultiPatternFilter(parsed, only);
 }
 
 function checkOnly(only: OnlyValues): void {
@@ -55,7 +55,7 @@ const onlyNames: ReadonlySet<string> = new Set(['capture', 'values']);
  * The common case of one pattern without captures. Only its string is stored, because a node may have a million of
  * them.
  */
-class OnePattern implements SubscriptionFilter {
+class SinglePatternFilter implements SubscriptionFilter {
   readonly #text: string;
 
   constructor(text: string) {
@@ -84,7 +84,7 @@ class OnePattern implements SubscriptionFilter {
 }
 
 /** Several patterns, or patterns with captures or `only`. */
-class Patterns implements SubscriptionFilter {
+class MultiPatternFilter implements SubscriptionFilter {
   readonly patterns: readonly TopicPattern[];
   readonly only: OnlyValues | undefined;
   readonly hasCaptures: boolean;

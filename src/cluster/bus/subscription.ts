@@ -74,17 +74,17 @@ export class SubscriptionHandle<
   #untilKnown(timeoutMs: number): Promise<void> {
     const { clock } = this.#owner;
     return new Promise((resolve, reject) => {
-      const ends: (() => void)[] = [];
+      const cleanups: (() => void)[] = [];
       const end = (error?: ClusterError): void => {
-        for (const one of ends) one();
+        for (const one of cleanups) one();
         if (error === undefined) resolve();
         else reject(error);
       };
       const message = `some peers did not learn of subscription ${this.id} within ${timeoutMs} ms`;
       const onDeadline = (): void => end(new ClusterError('deadline-exceeded', message));
       const onStopped = (reason: string): void => end(new ClusterError('stopped', reason));
-      ends.push(clock.setTimer(after(clock.now(), timeoutMs), onDeadline), this.#owner.whenStopped(onStopped));
-      ends.push(this.#owner.whenKnown(() => end()));
+      cleanups.push(clock.setTimer(after(clock.now(), timeoutMs), onDeadline), this.#owner.whenStopped(onStopped));
+      cleanups.push(this.#owner.whenKnown(() => end()));
     });
   }
 }

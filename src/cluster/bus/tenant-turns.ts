@@ -26,7 +26,7 @@ export const takeoverDeliveriesMax = 4000;
 export const remoteDeliveriesMax = 2000;
 
 /** A delivery that waits for its acknowledgement counts as this many, because it needs promises and an id. */
-export const keptDeliveryWeight = 10;
+export const acknowledgedDeliveryWeight = 10;
 
 /** The work of a timer counts as this many deliveries. */
 const timedWeight = 5;
@@ -50,7 +50,7 @@ interface TimeSlice {
 }
 
 /** Outstanding work that can block a tenant's senders: unacknowledged deliveries, or calls of `holdSenders`. */
-interface Unanswered {
+interface Outstanding {
   count: number;
   /** Cancels the `waitMsMax` timer. Defined while the senders are blocked; only the end of a turn clears it. */
   cancelWait: CancelTimer | undefined;
@@ -77,9 +77,9 @@ export class TenantTurns {
    * Unacknowledged deliveries, by tenant. The end of a turn removes overdue entries, so their late responses change
    * nothing.
    */
-  readonly #remote = new Map<string, Unanswered>();
+  readonly #remote = new Map<string, Outstanding>();
   /** Active calls of `holdSenders`, by tenant. Unlike in `#remote`, overdue entries stay. */
-  readonly #holds = new Map<string, Unanswered>();
+  readonly #holds = new Map<string, Outstanding>();
   readonly #slices = new Map<string, TimeSlice>();
   /**
    * Paused senders, by tenant, oldest first. Senders wait only while `isUsedUp` is true, so a new one cannot overtake
@@ -89,9 +89,9 @@ export class TenantTurns {
   /** The time since which each set in `#waiting` has had senders. */
   readonly #waitingSinceMs = new WeakMap<object, number>();
   /** Accepted work that waits for a slice, by tenant. No queue in this map is empty. */
-  readonly #works = new Map<string, BoundedQueue<() => void>>();
+  readonly #queuedWork = new Map<string, BoundedQueue<() => void>>();
   /** Alternates each turn, so that neither queued work nor senders starve the other. */
-  #areWorksFirst = false;
+  #isWorkFirst = false;
   /** True if the last `#renew` postponed the new slices after a long turn. That never happens twice in a row. */
   #hasSkipped = false;
 
@@ -160,8 +160,8 @@ export class TenantTurns {
   findHeldBack(forMs: number): readonly { readonly tenant: string; readonly cause: WaitCause }[] {
     return [...this.#waiting].flatMap(([tenant, senders]) => {
       if (senders.size === 0 || this.#clock.now() - (this.#waitingSinceMs.get(senders) ?? Infinity) < forMs) return [];
-      const isUnanswered = this.#remote.get(tenant)?.cancelWait !== undefined;
-      return [{ tenant, cause: this.#holds.has(tenant) ? 'steps' : isUnanswered ? 'answers' : 'slices' } as const];
+      const isUnacknowledged = this.#remote.get(tenant)?.cancelWait !== undefined;
+      return [{ tenant, cause: this.#holds.has(tenant) ? 'steps' : isUnacknowledged ? 'answers' : 'slices' } as const];
     });
   }
 
@@ -185,10 +185,10 @@ export class TenantTurns {
    * deadlock.
    */
   run(tenant: string, work: () => void): void {
-    let works = this.#works.get(tenant);
-    if (works === undefined && !this.isFull(tenant)) return work();
-    if (works === undefined) this.#works.set(tenant, (works = new BoundedQueue(Infinity)));
-    works.push(work);
+    let queue = this.#queuedWork.get(tenant);
+    if (queue === undefined && !this.isFull(tenant)) return work();
+    if (queue === undefined) this.#queuedWork.set(tenant, (queue = new BoundedQueue(Infinity)));
+    queue.push(work);
   }
 
   /**
@@ -221,19 +221,19 @@ export class TenantTurns {
     });
   }
 
-  #add(all: Map<string, Unanswered>, tenant: string, deliveries: number): Unanswered {
+  #add(all: Map<string, Outstanding>, tenant: string, deliveries: number): Outstanding {
     const own = all.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     all.set(tenant, own);
     own.count += deliveries;
     return own;
   }
 
-  #remove(own: Unanswered, tenant: string, deliveries: number): void {
+  #remove(own: Outstanding, tenant: string, deliveries: number): void {
     own.count -= deliveries;
     if (own.count === 0 || own.cancelWait !== undefined) this.count(tenant, 0);
   }
 
-  #holdBack(tenant: string, own: Unanswered): void {
+  #holdBack(tenant: string, own: Outstanding): void {
     own.cancelWait ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
       own.isOverdue = true;
       this.count(tenant, 0);
@@ -254,17 +254,17 @@ export class TenantTurns {
       if (holds.count === 0) this.#holds.delete(tenant);
       else if (!isOverdue) this.#holdBack(tenant, holds);
     }
-    this.#areWorksFirst = !this.#areWorksFirst;
-    if (this.#areWorksFirst) this.#runWorks();
+    this.#isWorkFirst = !this.#isWorkFirst;
+    if (this.#isWorkFirst) this.#runQueuedWork();
     this.#runSenders();
-    this.#runWorks();
+    this.#runQueuedWork();
     for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#holdBack(tenant, holds);
   };
 
-  #runWorks(): void {
-    for (const [tenant, works] of this.#works) {
-      while (works.size > 0 && !this.isFull(tenant)) works.shift()?.();
-      if (works.size === 0) this.#works.delete(tenant);
+  #runQueuedWork(): void {
+    for (const [tenant, queue] of this.#queuedWork) {
+      while (queue.size > 0 && !this.isFull(tenant)) queue.shift()?.();
+      if (queue.size === 0) this.#queuedWork.delete(tenant);
     }
   }
 
@@ -281,7 +281,7 @@ export class TenantTurns {
 }
 
 /** Unblocks the senders if the count is below `max`, or the wait is overdue. Returns true if it was overdue. */
-function endWait(own: Unanswered, max: number): boolean {
+function endWait(own: Outstanding, max: number): boolean {
   const { isOverdue } = own;
   if (own.count >= max && !isOverdue) return false;
   own.cancelWait?.();

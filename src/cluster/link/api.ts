@@ -26,7 +26,7 @@ export interface Links<View = PayloadView> {
    * Sends one request to a node that may have no link yet, over the link or a short-lived connection. `done` is called
    * exactly once, within `timeoutMs`, and never synchronously. It gets the response, or `undefined` if none arrived.
    */
-  exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void;
+  exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void;
 }
 
 /** The request and the destination of `exchange`. */
@@ -52,10 +52,10 @@ export type LinkRole = 'peer' | 'guest' | 'stock';
  * Prefix of a capability that describes one node. Unlike other capabilities, it applies even if the other side does not
  * have it.
  */
-export const traitMark = 'has:';
+export const traitPrefix = 'has:';
 
 /** Prefix of the capability with which a node announces its label in the handshake. */
-export const labelCapability: string = `${traitMark}label:`;
+export const labelCapability: string = `${traitPrefix}label:`;
 
 /** The other side of a link, as authenticated by the handshake. */
 export interface LinkPeer extends NodeId {
@@ -89,12 +89,12 @@ export interface LinkPeer extends NodeId {
  * - `protocol`: one side violated the protocol.
  * - `stopped`: this node stopped.
  */
-export type LinkEnd = 'left' | 'replaced' | 'closed' | 'reset' | 'silent' | 'protocol' | 'stopped';
+export type LinkEndReason = 'left' | 'replaced' | 'closed' | 'reset' | 'silent' | 'protocol' | 'stopped';
 
 /** A change of one link. */
 export type LinkEvent<View = PayloadView> =
   | { readonly kind: 'up'; readonly link: Link<View> }
-  | { readonly kind: 'down'; readonly link: Link<View>; readonly reason: LinkEnd };
+  | { readonly kind: 'down'; readonly link: Link<View>; readonly reason: LinkEndReason };
 
 /** One connection to one peer. After it went down it stays down: a reconnect makes a new `Link`. */
 export interface Link<View = PayloadView> {
@@ -115,7 +115,7 @@ export interface Link<View = PayloadView> {
    */
   open(request: StreamRequest, sink: StreamSink<View>): Stream<View> | 'down' | 'full';
   /** Ends the link, for example after the peer has violated the protocol. */
-  close(reason: LinkEnd): void;
+  close(reason: LinkEndReason): void;
 }
 
 /** The interaction model of a stream (RSocket 1.0, Interaction Models). */
@@ -167,7 +167,7 @@ export interface StreamSink<View = PayloadView> {
   /** The peer sends no more items. */
   onComplete(): void;
   /** The stream failed; both directions ended. */
-  onFail(fault: StreamFault): void;
+  onFail(failure: StreamFault): void;
   /** `stream.credit` rose from 0. */
   onCredit(): void;
   /** The peer wants no more items from this side. On a channel it may still send its own. */
@@ -180,7 +180,7 @@ export interface StreamSink<View = PayloadView> {
  */
 export type StreamFault =
   | { readonly kind: 'remote'; readonly code: number; readonly data: Uint8Array }
-  | { readonly kind: 'link'; readonly reason: LinkEnd; readonly written: boolean };
+  | { readonly kind: 'link'; readonly reason: LinkEndReason; readonly written: boolean };
 
 /** A stream that a peer opened, as its acceptor sees it. */
 export interface IncomingStream<View = PayloadView> {

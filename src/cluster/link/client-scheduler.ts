@@ -25,8 +25,8 @@ export class ClientScheduler {
   readonly #waiting = new Map<string, Set<ClientWork>>();
   #frames = 0;
   #spentMs = 0;
-  /** True while `#renew` is scheduled. */
-  #isPlanned = false;
+  /** True while `#resetBudget` is scheduled. */
+  #isResetScheduled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -55,8 +55,8 @@ export class ClientScheduler {
   }
 
   #step(work: ClientWork): void {
-    if (!this.#isPlanned) endTurnWith(this.#clock, this.#renew);
-    this.#isPlanned = true;
+    if (!this.#isResetScheduled) endTurnWith(this.#clock, this.#resetBudget);
+    this.#isResetScheduled = true;
     const begunAt = this.#clock.now();
     const frames = work.step();
     this.#frames += frames;
@@ -67,14 +67,14 @@ export class ClientScheduler {
    * Resets the budget and runs deferred work. The loop moves each login to the end of the map, so it keeps cycling
    * until the budget or the work is used up.
    */
-  readonly #renew = (): void => {
+  readonly #resetBudget = (): void => {
     if (this.#spentMs >= 2 * clientMsPerTurn) {
       // This turn has already run long, so postpone the new budget to the next one.
       this.#spentMs = clientMsPerTurn;
-      endTurnWith(this.#clock, this.#renew);
+      endTurnWith(this.#clock, this.#resetBudget);
       return;
     }
-    this.#isPlanned = false;
+    this.#isResetScheduled = false;
     this.#frames = 0;
     this.#spentMs = 0;
     for (const [login, works] of this.#waiting) {

@@ -1,7 +1,7 @@
 import { type Address, findAddress } from '../../base/address.js';
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
-import { findTlsFault } from '../../io/transport/tls-faults.js';
+import type { Connection, Connections, DialFailure } from '../../io/transport/connections.js';
+import { findTlsError } from '../../io/transport/tls-faults.js';
 import type { LinkPeer } from './api.js';
 import { ClusterError } from '../../base/errors.js';
 import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';
@@ -11,7 +11,7 @@ import type { RsocketLink } from './rsocket-link.js';
 /** How one dial ended. On `'welcome'` the link is not up yet: the owner decides what to do with it. */
 export type DialOutcome =
   | { readonly kind: 'welcome'; readonly link: RsocketLink; readonly peer: LinkPeer }
-  | { readonly kind: 'unreachable'; readonly fault: DialFault; readonly tlsReason?: string | undefined }
+  | { readonly kind: 'unreachable'; readonly fault: DialFailure; readonly tlsReason?: string | undefined }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
 /**
@@ -31,8 +31,8 @@ export class Dial {
     this.#done = done;
   }
 
-  start(addressText: string, timeoutMs: number): void {
-    const address = toAddress(addressText);
+  start(addressString: string, timeoutMs: number): void {
+    const address = toAddress(addressString);
     if (address === undefined) {
       this.#deps.clock.afterTurn(() => this.#settle({ kind: 'unreachable', fault: 'failed' }));
       return;
@@ -40,7 +40,8 @@ export class Dial {
     this.#deps.hub.metrics.count('dialed');
     this.#deps.connections.dial(address, { timeoutMs }).then(
       (connection) => this.#onConnected(connection),
-      (error: unknown) => this.#settle({ kind: 'unreachable', fault: toFault(error), tlsReason: findTlsReason(error) }),
+      (error: unknown) =>
+        this.#settle({ kind: 'unreachable', fault: toDialFailure(error), tlsReason: findTlsReason(error) }),
     );
   }
 
@@ -98,11 +99,11 @@ export function toAddress(text: string): Address | undefined {
   return text.startsWith('/') ? { host: text.replace(/:\d+$/, ''), port: 0 } : findAddress(text);
 }
 
-function toFault(error: unknown): DialFault {
+function toDialFailure(error: unknown): DialFailure {
   const details = error instanceof ClusterError ? error.details : undefined;
   return details === 'refused' || details === 'silent' ? details : 'failed';
 }
 
 function findTlsReason(error: unknown): string | undefined {
-  return error instanceof ClusterError ? findTlsFault(error.cause)?.reason : undefined;
+  return error instanceof ClusterError ? findTlsError(error.cause)?.reason : undefined;
 }

@@ -26,25 +26,25 @@ export class Exchanger {
     this.#options = options;
   }
 
-  exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void {
+  exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
     if (this.#isStopped) {
       this.#clock.afterTurn(() => done(undefined));
       return;
     }
     let cleanup: () => void = doNothing;
-    const settle = (answer: Uint8Array | undefined): void => {
+    const settle = (response: Uint8Array | undefined): void => {
       if (!this.#open.delete(stop)) return;
       cancelTimer();
       cleanup();
-      this.#hub.metrics.count(answer === undefined ? 'exchange-failed' : 'exchange');
-      done(answer);
+      this.#hub.metrics.count(response === undefined ? 'exchange-failed' : 'exchange');
+      done(response);
     };
     const stop = (): void => settle(undefined);
     this.#open.add(stop);
     const cancelTimer = this.#clock.setTimer(after(this.#clock.now(), request.timeoutMs), stop);
     const link = this.#findLink(request);
     if (link !== undefined) {
-      if (!ask(link, request, settle)) this.#clock.afterTurn(stop);
+      if (!sendRequest(link, request, settle)) this.#clock.afterTurn(stop);
       return;
     }
     if (this.#open.size > this.#options.exchangesMax) {
@@ -59,7 +59,7 @@ export class Exchanger {
       }
       cleanup = () => outcome.link.close('closed');
       this.#hub.bringUp(outcome.link, outcome.peer, false);
-      if (!ask(outcome.link, request, settle)) stop();
+      if (!sendRequest(outcome.link, request, settle)) stop();
     });
     cleanup = () => dial.cancel();
     dial.start(request.address, Math.min(request.timeoutMs, this.#options.dialTimeoutMs));
@@ -85,13 +85,13 @@ function doNothing(): void {
  * Opens the request stream, and returns false if that fails. `done` may be called more than once; the first call
  * counts.
  */
-function ask(link: Link, request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): boolean {
-  let answer: Uint8Array | undefined;
+function sendRequest(link: Link, request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): boolean {
+  let response: Uint8Array | undefined;
   const sink: StreamSink = {
     onNext: (payload: PayloadView) => {
-      answer = payload.data().slice();
+      response = payload.data().slice();
     },
-    onComplete: () => done(answer),
+    onComplete: () => done(response),
     onFail: () => done(undefined),
     onCredit: () => undefined,
     onCancel: () => undefined,

@@ -41,26 +41,26 @@ export class ForeignSetup {
     const { metadataMime, dataMime, metadata, data } = setup;
     const client = { remote, certificate, metadataMime, dataMime, metadata, data };
     const checked = logIn?.(client).then((login) => ({ ...login, name: toLinkName(login.account, link) }));
-    void (checked ?? this.#askHook(link, client)).then(
+    void (checked ?? this.#callAuthenticate(link, client)).then(
       (login) => (login === undefined ? this.#reject(link, 'not authenticated') : this.#admit(link, login, dataMime)),
       (error: unknown) => this.#reject(link, withoutCode(errorText(error))),
     );
     return 'wait';
   }
 
-  #askHook(link: RsocketLink, client: RsocketClient): Promise<ForeignLogin | undefined> {
+  #callAuthenticate(link: RsocketLink, client: RsocketClient): Promise<ForeignLogin | undefined> {
     const { authenticate } = this.#options;
     const { remote, metadata, data } = client;
     const login = { way: 'rsocket', remote, account: '', secret: Uint8Array.from([...metadata, ...data]) } as const;
     // The hook may also reject the client by throwing.
-    const ask = (): Promise<ForeignLogin | undefined> =>
+    const check = (): Promise<ForeignLogin | undefined> =>
       new Promise((resolve) => {
         resolve(authenticate?.(client));
       }).then(
-        (answer) => findLogin(answer, link),
+        (result) => findLogin(result, link),
         () => undefined,
       );
-    return this.#guesses.guard(login, ask, { isRight: (found) => found !== undefined, held: () => undefined });
+    return this.#guesses.guard(login, check, { isRight: (found) => found !== undefined, held: () => undefined });
   }
 
   /** Runs the cleanup functions of a connection that has ended. */
@@ -127,9 +127,9 @@ function toLinkName(account: string, { id }: RsocketLink): string {
   return `${account} #${id}`;
 }
 
-function findLogin(answer: unknown, link: RsocketLink): ForeignLogin | undefined {
-  if (typeof answer === 'string') return answer === '' ? undefined : { name: answer };
-  const account = readField(answer, 'account');
+function findLogin(result: unknown, link: RsocketLink): ForeignLogin | undefined {
+  if (typeof result === 'string') return result === '' ? undefined : { name: result };
+  const account = readField(result, 'account');
   return typeof account === 'string' && account !== '' ? { name: toLinkName(account, link), account } : undefined;
 }
 

@@ -144,12 +144,12 @@ export class GuestLinks implements Links {
     return this.#hub.serve(kind, accept);
   }
 
-  exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void {
+  exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
     this.#exchanger.exchange(request, done);
   }
 }
 
-const strangeAnswers = {
+const nonNodeMessages = {
   'no-node': 'is not a scalebus node',
   silent: 'does not answer',
   reset: 'is not a scalebus node, or one that is full or stopping',
@@ -169,13 +169,13 @@ function toError(
   }
   const { why } = outcome;
   if (why === 'no-node' || why === 'silent' || why === 'reset') {
-    return new ClusterError('unavailable', `what listens at ${address} ${strangeAnswers[why]}`, { details: why });
+    return new ClusterError('unavailable', `what listens at ${address} ${nonNodeMessages[why]}`, { details: why });
   }
   // For an edge, `unauthorized` comes after its key was accepted, so the certificate is the cause. A guest without a
   // key also gets it from an older release that requires one.
   if (why === 'unauthorized' && account !== undefined) {
-    const todo = `give it a certificate that contains the name ${account}`;
-    return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${todo}`);
+    const remedy = `give it a certificate that contains the name ${account}`;
+    return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${remedy}`);
   }
   if (why === 'unauthorized' || why === 'wrong-key') {
     const refusal =
@@ -186,8 +186,8 @@ function toError(
   }
   if (why === 'held-back') {
     const who = account === undefined ? 'this guest' : `the account ${account}`;
-    const text = `the node at ${address} refuses ${who} after too many wrong keys: check the key, and wait a minute`;
-    return new ClusterError('unauthorized', text);
+    const message = `the node at ${address} refuses ${who} after too many wrong keys: check the key, and wait a minute`;
+    return new ClusterError('unauthorized', message);
   }
   if (why === 'incompatible') {
     return new ClusterError(
@@ -196,8 +196,8 @@ function toError(
     );
   }
   if (why === 'closed') {
-    const text = `the program at ${address} closed the connection: is it a scalebus node? Its default port is 7700`;
-    return new ClusterError('rejected', text);
+    const message = `the program at ${address} closed the connection: is it a scalebus node? Its default port is 7700`;
+    return new ClusterError('rejected', message);
   }
   return new ClusterError('rejected', `the node at ${address} refuses this guest: ${why}`);
 }

@@ -16,13 +16,13 @@ import {
   type Transcript,
   withProof,
 } from './hello-message.js';
-import type { GuessLimit, LoginTry } from '../access/guess-limit.js';
-import type { LinkFaults } from './link-faults.js';
+import type { GuessLimit, LoginAttempt } from '../access/guess-limit.js';
+import type { LinkErrorLog } from './link-faults.js';
 import { remoteToHost } from '../../base/ip-range.js';
 import { must } from '../../base/assert.js';
 
 /** A hello whose proof is valid. The owner calls either `welcome` or `refuse` once, now or later. */
-export interface ProvedHello {
+export interface AuthenticatedHello {
   readonly message: HelloMessage;
   readonly peer: LinkPeer;
   /** Accepts the hello. The owner MUST call `bringUp` right after it, before anything else is sent. */
@@ -32,28 +32,28 @@ export interface ProvedHello {
 
 export interface HelloAcceptorDeps extends HelloDeps {
   readonly guesses: GuessLimit;
-  readonly faults: LinkFaults;
+  readonly faults: LinkErrorLog;
   /** The address that the connection comes from. */
   readonly remote: string;
 }
 
 /**
  * The acceptor's side of the handshake, for one connection. It responds to the hello with a challenge, verifies the
- * dialer's proof, and passes the result to `onProved`. See `hello-message.ts` for the messages.
+ * dialer's proof, and passes the result to `onAuthenticated`. See `hello-message.ts` for the messages.
  */
 export class HelloAcceptor {
   readonly #deps: HelloAcceptorDeps;
-  readonly #onProved: (hello: ProvedHello) => void;
+  readonly #onAuthenticated: (hello: AuthenticatedHello) => void;
   #state: 'waiting' | 'challenged' | 'over' = 'waiting';
   /** The hello and the challenge as they were sent. Both proofs cover them. */
-  #said: Transcript = { hello: emptyBytes, challenge: emptyBytes };
+  #transcript: Transcript = { hello: emptyBytes, challenge: emptyBytes };
   #message: HelloMessage | undefined;
   /** The account whose key the dialer must prove. Undefined if it must prove the cluster key. */
   #account: string | undefined;
 
-  constructor(deps: HelloAcceptorDeps, onProved: (hello: ProvedHello) => void) {
+  constructor(deps: HelloAcceptorDeps, onAuthenticated: (hello: AuthenticatedHello) => void) {
     this.#deps = deps;
-    this.#onProved = onProved;
+    this.#onAuthenticated = onAuthenticated;
   }
 
   /** Handles one request of the handshake. */
@@ -91,15 +91,15 @@ export class HelloAcceptor {
     this.#state = 'challenged';
     this.#message = message;
     const challenge = encodeHello('challenge', { ...introduce(this.#deps, message.name), dialerFirst });
-    this.#said = { hello: bytes, challenge };
+    this.#transcript = { hello: bytes, challenge };
     const accountKey = message.role === 'guest' ? options.accountKey?.(message.name) : undefined;
     this.#account = accountKey === undefined ? undefined : message.name;
     const key = this.#findKeys()?.[0] ?? emptyBytes;
-    const answer = dialerFirst ? challenge : withProof(challenge, prove(secrets, key, 'acceptor', this.#said));
-    stream.nextAndComplete(emptyBytes, answer);
+    const response = dialerFirst ? challenge : withProof(challenge, prove(secrets, key, 'acceptor', this.#transcript));
+    stream.nextAndComplete(emptyBytes, response);
   }
 
-  #onProof(stream: Stream, bytes: Uint8Array, wantsLink: boolean): void {
+  #onProof(stream: Stream, bytes: Uint8Array, isLinkRequested: boolean): void {
     const { secrets, options, guesses } = this.#deps;
     const message = must(this.#message, 'a hello before its proof');
     const login = this.#toLogin(message);
@@ -111,7 +111,7 @@ export class HelloAcceptor {
     }
     const proof = splitProof(bytes)?.proof ?? emptyBytes;
     const keys = this.#findKeys();
-    const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#said, proof });
+    const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#transcript, proof });
     guesses.recordResult(login, key !== undefined);
     if (key === undefined) {
       refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
@@ -119,13 +119,13 @@ export class HelloAcceptor {
     }
     // Older releases ignore the content of the welcome.
     const welcome = (): void =>
-      stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#said)));
-    if (!wantsLink) {
+      stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#transcript)));
+    if (!isLinkRequested) {
       welcome();
       return;
     }
     const peer = toPeer(message, commonVersion(message, options.wireVersions) ?? 0, options.capabilities);
-    this.#onProved({
+    this.#onAuthenticated({
       message,
       peer: this.#account === undefined ? peer : { ...peer, name: nameAccountLink(message), account: this.#account },
       welcome,
@@ -149,7 +149,7 @@ export class HelloAcceptor {
    * Describes the attempt for the limit on wrong keys. Edges are counted separately, so that one whose account is
    * missing does not lock out the nodes and commands at its address.
    */
-  #toLogin(message: HelloMessage): LoginTry {
+  #toLogin(message: HelloMessage): LoginAttempt {
     const isNamedGuest = message.role === 'guest' && !message.name.startsWith(guestNamePrefix);
     const { remote } = this.#deps;
     return {

@@ -3,7 +3,14 @@ import type { WireVersions } from '../../base/limits.js';
 import type { PayloadView } from '../../base/payload-view.js';
 import { bytesToText } from '../../base/text.js';
 
-import { labelCapability, type LinkEnd, type LinkPeer, type StreamFault, type StreamSink, traitMark } from './api.js';
+import {
+  labelCapability,
+  type LinkEndReason,
+  type LinkPeer,
+  type StreamFault,
+  type StreamSink,
+  traitPrefix,
+} from './api.js';
 import type { Secrets } from '../../base/secrets.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import {
@@ -88,7 +95,7 @@ export class HelloDialer {
   readonly #secrets: Secrets;
   readonly #options: LinkOptions;
   readonly #done: (outcome: HelloOutcome) => void;
-  readonly #wanted: string;
+  readonly #expectedName: string;
   readonly #hello: Uint8Array;
   readonly #self: Introduction;
   readonly #epochs: EpochMemory | undefined;
@@ -101,12 +108,12 @@ export class HelloDialer {
     this.#self = deps.self;
     this.#epochs = deps.epochs;
     this.#done = done;
-    this.#wanted = intent.wanted;
+    this.#expectedName = intent.wanted;
     this.#hello = encodeHello('hello', { ...introduce(deps, intent.wanted), ...intent });
   }
 
   start(): void {
-    this.#ask(this.#hello, (answer) => this.#onChallenge(answer));
+    this.#sendRequest(this.#hello, (response) => this.#onChallenge(response));
   }
 
   /** Fails the handshake, for example because the connection closed or timed out. */
@@ -114,26 +121,26 @@ export class HelloDialer {
     this.#settle({ kind: 'refused', why });
   }
 
-  #onChallenge(answer: Uint8Array): void {
-    const decoded = decodeHello(answer);
-    const challenge = decoded?.message.dialerFirst === true ? answer : splitProof(answer)?.body;
+  #onChallenge(response: Uint8Array): void {
+    const decoded = decodeHello(response);
+    const challenge = decoded?.message.dialerFirst === true ? response : splitProof(response)?.body;
     if (challenge === undefined || decoded?.kind !== 'challenge') {
       this.fail('malformed');
       return;
     }
-    const said = { hello: this.#hello, challenge };
+    const transcript = { hello: this.#hello, challenge };
     const { message } = decoded;
-    if (message.dialerFirst || this.#hasProof(answer, said)) this.#judge(message, said);
+    if (message.dialerFirst || this.#hasProof(response, transcript)) this.#checkChallenge(message, transcript);
     else this.fail('wrong-key');
   }
 
-  #judge(message: HelloMessage, said: Transcript): void {
+  #checkChallenge(message: HelloMessage, transcript: Transcript): void {
     const version = commonVersion(message, this.#options.wireVersions);
     if (!isCertifiedAs(this.#link, message.name, this.#options)) {
       this.fail('wrong-certificate');
     } else if (isOtherCluster(message, this.#self, this.#options)) {
       this.fail('other-cluster');
-    } else if (message.name === this.#self.name || (this.#wanted !== '' && message.name !== this.#wanted)) {
+    } else if (message.name === this.#self.name || (this.#expectedName !== '' && message.name !== this.#expectedName)) {
       this.fail('wrong-name');
     } else if (version === undefined) {
       this.fail('incompatible');
@@ -144,34 +151,34 @@ export class HelloDialer {
         this.#epochs?.learn(message.lastEpoch);
         this.fail('stale');
       };
-      if (message.dialerFirst) this.#prove('question', message, said, learn);
+      if (message.dialerFirst) this.#prove('question', message, transcript, learn);
       else learn();
     } else {
       const peer = toPeer(message, version, this.#options.capabilities);
-      this.#prove('proof', message, said, () => this.#settle({ kind: 'welcome', peer }));
+      this.#prove('proof', message, transcript, () => this.#settle({ kind: 'welcome', peer }));
     }
   }
 
   /** Calls `next` when both sides have proved their key. */
-  #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, said: Transcript, next: () => void): void {
-    const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', said);
-    this.#ask(withProof(encodeProof(kind), proof), (welcome) => {
-      if (dialerFirst && !this.#hasProof(welcome, said)) this.fail('wrong-key');
+  #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, transcript: Transcript, next: () => void): void {
+    const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', transcript);
+    this.#sendRequest(withProof(encodeProof(kind), proof), (welcome) => {
+      if (dialerFirst && !this.#hasProof(welcome, transcript)) this.fail('wrong-key');
       else next();
     });
   }
 
-  #hasProof(answer: Uint8Array, said: Transcript): boolean {
-    const proof = splitProof(answer)?.proof ?? emptyBytes;
-    return findProvedKey(this.#secrets, this.#options.keys, 'acceptor', { ...said, proof }) !== undefined;
+  #hasProof(response: Uint8Array, transcript: Transcript): boolean {
+    const proof = splitProof(response)?.proof ?? emptyBytes;
+    return findProvedKey(this.#secrets, this.#options.keys, 'acceptor', { ...transcript, proof }) !== undefined;
   }
 
-  #ask(data: Uint8Array, next: (answer: Uint8Array) => void): void {
+  #sendRequest(data: Uint8Array, next: (response: Uint8Array) => void): void {
     const request = { kind: 'rpc', interaction: 'response', metadata: emptyBytes, data, credit: 1 } as const;
-    const onFail = (fault: StreamFault): void => {
-      this.fail(fault.kind === 'link' ? this.#explainEnd(fault.reason) : findRefusal(fault.data));
+    const onFail = (failure: StreamFault): void => {
+      this.fail(failure.kind === 'link' ? this.#classifyEnd(failure.reason) : findRefusal(failure.data));
     };
-    const sink = new AnswerSink(next, () => this.fail('malformed'), onFail);
+    const sink = new ResponseSink(next, () => this.fail('malformed'), onFail);
     if (typeof this.#link.openEarly(helloByte, request, sink) === 'string') this.fail('closed');
   }
 
@@ -179,7 +186,7 @@ export class HelloDialer {
    * Classifies a connection that ended during the handshake. A scalebus node sends an ERROR frame before it closes, but
    * resets the connection when it is full or stopping.
    */
-  #explainEnd(reason: LinkEnd): HelloRefusal {
+  #classifyEnd(reason: LinkEndReason): HelloRefusal {
     const { end } = this.#link;
     if (reason === 'silent' || reason === 'reset') return reason;
     if (end === undefined) return 'no-node';
@@ -262,29 +269,29 @@ export function toPeer(message: HelloMessage, version: number, ours: readonly st
     role: message.role,
     address: message.address,
     wireVersion: version,
-    capabilities: new Set(message.capabilities.filter((one) => ours.includes(one) || one.startsWith(traitMark))),
+    capabilities: new Set(message.capabilities.filter((one) => ours.includes(one) || one.startsWith(traitPrefix))),
   };
 }
 
-class AnswerSink implements StreamSink {
-  readonly onFail: (fault: StreamFault) => void;
-  readonly #next: (answer: Uint8Array) => void;
+class ResponseSink implements StreamSink {
+  readonly onFail: (failure: StreamFault) => void;
+  readonly #next: (response: Uint8Array) => void;
   readonly #onEmpty: () => void;
-  #answer: Uint8Array | undefined;
+  #response: Uint8Array | undefined;
 
-  constructor(next: (answer: Uint8Array) => void, onEmpty: () => void, onFail: (fault: StreamFault) => void) {
+  constructor(next: (response: Uint8Array) => void, onEmpty: () => void, onFail: (failure: StreamFault) => void) {
     this.#next = next;
     this.#onEmpty = onEmpty;
     this.onFail = onFail;
   }
 
   onNext(payload: PayloadView): void {
-    this.#answer = payload.data().slice();
+    this.#response = payload.data().slice();
   }
 
   onComplete(): void {
-    if (this.#answer === undefined) this.#onEmpty();
-    else this.#next(this.#answer);
+    if (this.#response === undefined) this.#onEmpty();
+    else this.#next(this.#response);
   }
 
   onCredit(): void {

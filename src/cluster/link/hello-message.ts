@@ -101,8 +101,9 @@ export function decodeHello(
   const kind = helloKinds[reader.u8()];
   if (!reader.ok || version !== helloVersion || kind === undefined) return undefined;
   const message = readFields(reader);
-  const isWho = kind === 'hello' || kind === 'challenge';
-  const isValid = !isWho || (message !== undefined && isNodeName(message.name) && message.nonce.length === nonceBytes);
+  const hasIdentity = kind === 'hello' || kind === 'challenge';
+  const isValid =
+    !hasIdentity || (message !== undefined && isNodeName(message.name) && message.nonce.length === nonceBytes);
   return message !== undefined && isValid ? { kind, message } : undefined;
 }
 
@@ -114,11 +115,16 @@ export interface Transcript {
 }
 
 /** Returns the proof of one side under one key. */
-export function prove(secrets: Secrets, key: Uint8Array, side: 'dialer' | 'acceptor', said: Transcript): Uint8Array {
+export function prove(
+  secrets: Secrets,
+  key: Uint8Array,
+  side: 'dialer' | 'acceptor',
+  transcript: Transcript,
+): Uint8Array {
   const writer = new ByteWriter(1024);
   writer.text(`scalebus link ${side}`);
-  writer.block(said.hello);
-  writer.block(said.challenge);
+  writer.block(transcript.hello);
+  writer.block(transcript.challenge);
   return secrets.hmac(key, writer.view());
 }
 
@@ -127,12 +133,12 @@ export function findProvedKey(
   secrets: Secrets,
   keys: readonly Uint8Array[],
   side: 'dialer' | 'acceptor',
-  said: Transcript & { readonly proof: Uint8Array },
+  transcript: Transcript & { readonly proof: Uint8Array },
 ): Uint8Array | undefined {
   const all = keys.length === 0 ? [emptyBytes] : keys;
   // Try every key, so that timing does not reveal which one matches.
-  const fits = all.map((key) => secrets.isEqual(prove(secrets, key, side, said), said.proof));
-  return all[fits.indexOf(true)];
+  const matches = all.map((key) => secrets.isEqual(prove(secrets, key, side, transcript), transcript.proof));
+  return all[matches.indexOf(true)];
 }
 
 /** Length of a nonce in bytes. */
@@ -171,9 +177,9 @@ function readFields(reader: ByteReader): HelloMessage | undefined {
 
 function toMessage(fields: ReadonlyMap<number, Uint8Array>, capabilities: readonly string[]): HelloMessage {
   const get = (tag: number): Uint8Array => fields.get(tag) ?? emptyBytes;
-  const short = (tag: number): string => (get(tag).length > nodeNameBytesMax ? '' : bytesToText(get(tag)));
+  const readName = (tag: number): string => (get(tag).length > nodeNameBytesMax ? '' : bytesToText(get(tag)));
   return {
-    name: short(1),
+    name: readName(1),
     epoch: new ByteReader(get(2)).u64(),
     role: get(3)[0] === 0 ? 'peer' : 'guest',
     purpose: get(4)[0] === 0 ? 'link' : 'exchange',
@@ -183,7 +189,7 @@ function toMessage(fields: ReadonlyMap<number, Uint8Array>, capabilities: readon
     capabilities,
     nonce: get(8).slice(),
     insists: fields.has(9),
-    wanted: short(10),
+    wanted: readName(10),
     lastEpoch: fields.has(12) ? new ByteReader(get(12)).u64() : 0,
     dialerFirst: fields.has(13),
   };

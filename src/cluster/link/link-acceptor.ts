@@ -4,22 +4,26 @@ import type { IncomingStream, LinkPeer, StreamSink } from './api.js';
 import type { Membership } from '../membership/api.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ForeignSetup } from './foreign-setup.js';
-import { HelloAcceptor, type ProvedHello } from './hello-acceptor.js';
+import { HelloAcceptor, type AuthenticatedHello } from './hello-acceptor.js';
 import { type HelloDeps, isCertifiedAs } from './hello-dialer.js';
 import { guestNamePrefix } from './hello-message.js';
-import type { LinkFaults } from './link-faults.js';
+import type { LinkErrorLog } from './link-faults.js';
 import { type LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
-import { type HelloVerdict, judgeHello, type PresentLink } from './tie-break.js';
-import { type StrangerEnd, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
+import { type HelloVerdict, judgeHello, type CurrentLinkState } from './tie-break.js';
+import {
+  type UnauthenticatedDropReason,
+  UnauthenticatedLimit,
+  type UnauthenticatedLimitDeps,
+} from '../../io/transport/stranger-limit.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-export interface LinkAcceptorDeps extends StrangerParts {
+export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
   readonly membership: Membership;
   readonly hub: LinkHub;
   readonly hello: HelloDeps;
-  readonly faults: LinkFaults;
+  readonly faults: LinkErrorLog;
   readonly guesses: GuessLimit;
 }
 
@@ -44,16 +48,16 @@ export class LinkAcceptor {
   readonly #owner: LinkAcceptorOwner;
   readonly #foreignSetup: ForeignSetup;
   readonly #pendingHellos = new Map<RsocketLink, HelloAcceptor>();
-  readonly #strangers: StrangerLimit;
-  /** For each peer whose hello `#hold` has deferred, the function that decides it. */
-  readonly #held = new Map<string, () => void>();
+  readonly #unauthenticatedLimit: UnauthenticatedLimit;
+  /** For each peer whose hello `#deferHello` has deferred, the function that decides it. */
+  readonly #deferredHellos = new Map<string, () => void>();
 
   constructor(deps: LinkAcceptorDeps, owner: LinkAcceptorOwner) {
     this.#deps = deps;
     this.#options = deps.hello.options;
     this.#owner = owner;
     const { pendingHellosMax: connectionsMax, helloTimeoutMs: timeoutMs } = this.#options;
-    this.#strangers = new StrangerLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
+    this.#unauthenticatedLimit = new UnauthenticatedLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
     this.#foreignSetup = new ForeignSetup(this.#options, deps.guesses, {
       findRefusal: (name) => {
         if (this.#isTaken(name, 'stock')) return 'the name is taken';
@@ -67,22 +71,22 @@ export class LinkAcceptor {
   accept(connection: Connection): void {
     const { hub, hello, guesses, faults } = this.#deps;
     const { remote } = connection;
-    const drop = (why: StrangerEnd): void => {
+    const drop = (why: UnauthenticatedDropReason): void => {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
       link.close('silent');
     };
-    const hasCapacity = !this.#owner.isLeaving() && (!this.#isFull() || this.#strangers.makeSpace(remote));
-    const stranger = hasCapacity ? this.#strangers.enter({ remote, drop }) : undefined;
-    if (stranger === undefined) {
+    const hasCapacity = !this.#owner.isLeaving() && (!this.#isFull() || this.#unauthenticatedLimit.makeSpace(remote));
+    const unauthenticated = hasCapacity ? this.#unauthenticatedLimit.enter({ remote, drop }) : undefined;
+    if (unauthenticated === undefined) {
       hub.metrics.count('refused-full');
       connection.destroy();
       return;
     }
     hub.metrics.count('accepted');
     const link = hub.create(connection, false);
-    link.stranger = stranger;
+    link.stranger = unauthenticated;
     const parts = { ...hello, guesses, faults, remote };
-    this.#pendingHellos.set(link, new HelloAcceptor(parts, (proved) => this.#onProved(link, proved)));
+    this.#pendingHellos.set(link, new HelloAcceptor(parts, (proved) => this.#onAuthenticated(link, proved)));
   }
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
@@ -95,7 +99,7 @@ export class LinkAcceptor {
 
   /** Decides a hello that was deferred until this node's own dial to that peer ended. */
   onDialEnded(name: string): void {
-    this.#held.get(name)?.();
+    this.#deferredHellos.get(name)?.();
   }
 
   /** Releases the state of a connection that has ended. */
@@ -111,20 +115,20 @@ export class LinkAcceptor {
   }
 
   /** Collects the state of the existing link to a node, for `judgeHello`. */
-  describeLink(name: string, isDialing: boolean): PresentLink {
+  describeLink(name: string, isDialing: boolean): CurrentLinkState {
     const linkEpoch = this.#deps.hub.findLink(name)?.peer.epoch;
     return { linkEpoch, knownEpoch: this.#deps.membership.findMember(name)?.epoch, isDialing };
   }
 
-  #onProved(link: RsocketLink, hello: ProvedHello): void {
+  #onAuthenticated(link: RsocketLink, hello: AuthenticatedHello): void {
     const { message, peer } = hello;
     const { faults } = this.#deps;
     // No certificate can contain the random name of a guest. TLS has already verified the issuer.
-    const isNameless = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
+    const isAnonymous = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
     // The link of an edge may be named `account/node`, and all nodes of that edge may share the certificate of their
     // account.
     const names = [peer.name, peer.account ?? peer.name];
-    if (!isNameless && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
+    if (!isAnonymous && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
       faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
       hello.refuse('unauthorized');
     } else if (message.name === this.#deps.hello.self.name) {
@@ -137,11 +141,11 @@ export class LinkAcceptor {
     } else if (message.role === 'guest') {
       this.#onGuest(link, hello);
     } else {
-      this.#judge(link, hello);
+      this.#decideHello(link, hello);
     }
   }
 
-  #onGuest(link: RsocketLink, hello: ProvedHello): void {
+  #onGuest(link: RsocketLink, hello: AuthenticatedHello): void {
     if (this.#isTaken(hello.peer.name, 'guest')) {
       hello.refuse('name-taken');
     } else if (this.#hasGuestsMax()) {
@@ -153,7 +157,7 @@ export class LinkAcceptor {
     }
   }
 
-  #judge(link: RsocketLink, hello: ProvedHello): void {
+  #decideHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { peer, message } = hello;
     const { self, epochs } = this.#deps.hello;
     if (epochs !== undefined && message.lastEpoch > self.epoch) {
@@ -165,7 +169,7 @@ export class LinkAcceptor {
     const verdict: HelloVerdict = judgeHello(self, message, present);
     switch (verdict) {
       case 'hold':
-        this.#hold(link, hello);
+        this.#deferHello(link, hello);
         return;
       case 'duplicate':
       case 'stale':
@@ -181,7 +185,7 @@ export class LinkAcceptor {
   /**
    * Defers the decision until this node's own dial ends, but for at most half of the other side's handshake timeout.
    */
-  #hold(link: RsocketLink, hello: ProvedHello): void {
+  #deferHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { clock } = this.#deps;
     const { name } = hello.peer;
     let isOver = false;
@@ -189,7 +193,7 @@ export class LinkAcceptor {
       if (isOver) return;
       isOver = true;
       cancelTimer();
-      if (this.#held.get(name) === release) this.#held.delete(name);
+      if (this.#deferredHellos.get(name) === release) this.#deferredHellos.delete(name);
       if (link.isEnded) return;
       const verdict = judgeHello(this.#deps.hello.self, hello.message, this.describeLink(name, false));
       if (verdict === 'take' || verdict === 'replace') {
@@ -200,8 +204,8 @@ export class LinkAcceptor {
       }
     };
     const cancelTimer = clock.setTimer(after(clock.now(), this.#options.helloTimeoutMs / 2), release);
-    this.#held.get(name)?.();
-    this.#held.set(name, release);
+    this.#deferredHellos.get(name)?.();
+    this.#deferredHellos.set(name, release);
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../base/clock.js';
 import type { Sliced } from '../../base/time/slices.js';
-import type { IncomingStream, LinkEnd, Stream, StreamRequest, StreamSink } from './api.js';
+import type { IncomingStream, LinkEndReason, Stream, StreamRequest, StreamSink } from './api.js';
 import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.js';
 import type { EngineOptions } from './machine/rsocket-options.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
@@ -32,7 +32,7 @@ export interface LinkEngine {
   shut(code: number, text: string): void;
   freeze(): void;
   /** Fails all open streams, yielding after each one. */
-  endStreams(reason: LinkEnd): Sliced<void>;
+  endStreams(reason: LinkEndReason): Sliced<void>;
 }
 
 /** Creates the engine of one connection. */

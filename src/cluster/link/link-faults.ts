@@ -1,39 +1,39 @@
 import type { Clock } from '../../base/clock.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { Listeners } from '../../base/listeners.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 
 /** A link error that an operator must fix. */
-export type LinkFault = keyof typeof texts;
+export type LinkErrorKind = keyof typeof messages;
 
 /** An error of the link to one node. */
-export interface LinkFaultReport {
-  readonly fault: LinkFault;
+export interface LinkErrorReport {
+  readonly fault: LinkErrorKind;
   readonly node: string;
   readonly fields: LogFields;
 }
 
 /** Logs why nodes have no link, with cause and remedy. */
-export class LinkFaults {
+export class LinkErrorLog {
   /** Listeners for every report, including those that the rate-limited log omits. */
-  readonly reports: Listeners<LinkFaultReport> = new Listeners();
-  readonly #log: FaultLog;
+  readonly reports: Listeners<LinkErrorReport> = new Listeners();
+  readonly #log: WarningLog;
 
   constructor(clock: Clock, logger: Logger) {
-    this.#log = new FaultLog(clock, logger);
+    this.#log = new WarningLog(clock, logger);
   }
 
   /**
    * Logs an error and notifies the listeners. `node` is the name of the other node, or its address if the name is not
    * known.
    */
-  report(fault: LinkFault, node: string, fields: LogFields = {}): void {
-    this.#log.warn(texts[fault], node, { node, ...fields });
-    this.reports.tell({ fault, node, fields });
+  report(kind: LinkErrorKind, node: string, fields: LogFields = {}): void {
+    this.#log.warn(messages[kind], node, { node, ...fields });
+    this.reports.tell({ fault: kind, node, fields });
   }
 }
 
-const texts = {
+const messages = {
   'same-name':
     'there is no link to a node, because another node has the name of this one and took its place: give each node its own name',
   'wrong-key': 'there is no link to a node, because it has another cluster key: give all nodes the same key',

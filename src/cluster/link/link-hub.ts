@@ -9,7 +9,7 @@ import { textToBytes } from '../../base/text.js';
 import type { Connection } from '../../io/transport/connections.js';
 import {
   type IncomingStream,
-  type LinkEnd,
+  type LinkEndReason,
   type LinkEvent,
   type LinkPeer,
   type StreamAcceptor,
@@ -23,7 +23,7 @@ import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ClientScheduler } from './client-scheduler.js';
 import { createOwnEngine, type EngineFactory } from './link-engine.js';
-import { LinkFaults } from './link-faults.js';
+import { LinkErrorLog } from './link-faults.js';
 import { LinkMetrics } from './link-metrics.js';
 import type { LinkOptions } from './link-options.js';
 import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js';
@@ -41,7 +41,7 @@ export class LinkHub implements LinkOwner {
   readonly #events: HubEvents;
   readonly #pool = new SlabPool();
   readonly #scheduler: ClientScheduler;
-  readonly #faults: LinkFaults;
+  readonly #errorLog: LinkErrorLog;
   readonly #listeners = new Listeners<LinkEvent>();
   /** Stream acceptors, indexed by kind byte. An array, because every request needs a lookup. */
   readonly #acceptors: (StreamAcceptor | undefined)[] = [];
@@ -56,7 +56,7 @@ export class LinkHub implements LinkOwner {
     this.#options = options;
     this.#events = events;
     this.#scheduler = new ClientScheduler(deps.clock);
-    this.#faults = new LinkFaults(deps.clock, deps.logger);
+    this.#errorLog = new LinkErrorLog(deps.clock, deps.logger);
   }
 
   /** Every connection that has not ended: in its handshake, up, or draining. */
@@ -124,14 +124,14 @@ export class LinkHub implements LinkOwner {
   }
 
   /** Removes a link from `findLink` and reports it as down. */
-  takeDown(link: RsocketLink, reason: LinkEnd): void {
+  takeDown(link: RsocketLink, reason: LinkEndReason): void {
     if (this.#byName.get(link.peer.name) !== link) return;
     this.#byName.delete(link.peer.name);
     this.metrics.count('down');
     const { name, epoch, role } = link.peer;
     const why = link.end?.text;
     this.#deps.logger.info('link down', { node: name, epoch, reason, why });
-    if (reason === 'protocol' && role === 'peer') this.#faults.report('protocol-error', name, { why });
+    if (reason === 'protocol' && role === 'peer') this.#errorLog.report('protocol-error', name, { why });
     this.#listeners.tell({ kind: 'down', link, reason });
   }
 
@@ -181,7 +181,7 @@ export class LinkHub implements LinkOwner {
     this.#events.onTick(link);
   }
 
-  onEnded(link: RsocketLink, reason: LinkEnd): void {
+  onEnded(link: RsocketLink, reason: LinkEndReason): void {
     this.#all.delete(link);
     this.metrics.collect(link.engine.counters);
     this.takeDown(link, reason);
@@ -220,7 +220,7 @@ export interface HubEvents {
   onMoved(): void;
   /** Called once per keep-alive period of a connection. */
   onTick(link: RsocketLink): void;
-  onEnded(link: RsocketLink, reason: LinkEnd): void;
+  onEnded(link: RsocketLink, reason: LinkEndReason): void;
 }
 
 /** Rejects a stream as not executed. */

@@ -8,8 +8,17 @@ import type { NodeId } from '../../base/ids.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
-import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
-import type { ExchangeRequest, Link, LinkEnd, LinkEvent, LinkPeer, Links, StreamAcceptor, StreamKind } from './api.js';
+import type { Connection, Connections, DialFailure } from '../../io/transport/connections.js';
+import type {
+  ExchangeRequest,
+  Link,
+  LinkEndReason,
+  LinkEvent,
+  LinkPeer,
+  Links,
+  StreamAcceptor,
+  StreamKind,
+} from './api.js';
 import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
@@ -21,7 +30,7 @@ import { type EpochMemory, type HelloDeps, type HelloRefusal, type Introduction 
 import { StreamDrain } from './stream-drain.js';
 import { type HubEvents, LinkHub } from './link-hub.js';
 import type { EngineFactory } from './link-engine.js';
-import { type LinkFault, LinkFaults } from './link-faults.js';
+import { type LinkErrorKind, LinkErrorLog } from './link-faults.js';
 import type { LinkOptions } from './link-options.js';
 import { LinkWatch } from './link-watch.js';
 import { type DialTarget, PeerDialer } from './peer-dialer.js';
@@ -66,7 +75,7 @@ export class LinkManager implements Links {
   readonly self: Introduction;
   readonly direct: DirectLinks;
   readonly watch: LinkWatch;
-  readonly faults: LinkFaults;
+  readonly faults: LinkErrorLog;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
@@ -113,7 +122,7 @@ export class LinkManager implements Links {
     });
     this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
-    this.faults = new LinkFaults(deps.clock, deps.logger);
+    this.faults = new LinkErrorLog(deps.clock, deps.logger);
     this.#acceptor = new LinkAcceptor(
       { ...deps, hub: this.#hub, hello: this.#hello, faults: this.faults },
       {
@@ -128,7 +137,7 @@ export class LinkManager implements Links {
   /** Starts to dial the current members and those that join later. */
   start(): void {
     this.#unlisten = this.#deps.membership.listen((event) => this.#onMember(event));
-    this.#review();
+    this.#reconcile();
   }
 
   /** Handles an incoming connection. */
@@ -176,12 +185,12 @@ export class LinkManager implements Links {
   }
 
   /**
-   * Returns, for each member with a link, the time since data last arrived. If all have been quiet for `askMs`, also
+   * Returns, for each member with a link, the time since data last arrived. If all have been quiet for `pingAfterMs`, also
    * sends each a KEEPALIVE.
    */
-  measureSilence(askMs: number): readonly number[] {
+  measureSilence(pingAfterMs: number): readonly number[] {
     const links = this.#deps.membership.members().flatMap(({ name }) => this.#hub.findLink(name) ?? []);
-    if (links.every(({ quietMs }) => quietMs >= askMs)) for (const { engine } of links) engine.keepAlive();
+    if (links.every(({ quietMs }) => quietMs >= pingAfterMs)) for (const { engine } of links) engine.keepAlive();
     return links.map(({ quietMs }) => quietMs);
   }
 
@@ -209,7 +218,7 @@ export class LinkManager implements Links {
     return this.#hub.serve(kind, accept);
   }
 
-  exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void {
+  exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
     this.#exchanger.exchange(request, done);
   }
 
@@ -242,10 +251,10 @@ export class LinkManager implements Links {
     const { member, kind } = event;
     const { clock } = this.#deps;
     if (member.name === this.self.name) this.#onOwnEpoch(member.epoch);
-    if (kind === 'failed') this.#closeLife(member);
+    if (kind === 'failed') this.#closeLinkUpToEpoch(member);
     // A leaving member closes its links itself after its last responses, which gossip may overtake.
-    if (kind === 'left') clock.setTimer(after(clock.now(), leftDrainMs), () => this.#closeLife(member));
-    this.#review();
+    if (kind === 'left') clock.setTimer(after(clock.now(), leftDrainMs), () => this.#closeLinkUpToEpoch(member));
+    this.#reconcile();
   }
 
   /**
@@ -260,13 +269,13 @@ export class LinkManager implements Links {
   }
 
   /** Closes the link to a node, unless the link belongs to a later epoch. */
-  #closeLife({ name, epoch }: NodeId): void {
+  #closeLinkUpToEpoch({ name, epoch }: NodeId): void {
     const link = this.#hub.findLink(name);
     if (link !== undefined && link.peer.epoch <= epoch) link.close('closed');
   }
 
   /** Dials each member without a link, and stops dialing nodes that are no longer members. */
-  #review(): void {
+  #reconcile(): void {
     if (this.#isLeaving) return;
     const { membership } = this.#deps;
     for (const [name, dialer] of this.#dialers) {
@@ -280,7 +289,7 @@ export class LinkManager implements Links {
     for (const member of membership.members()) {
       if (member.name === this.self.name || !isPresent(member)) continue;
       count += 1;
-      this.#wantLink(member);
+      this.#ensureLink(member);
     }
     this.#checkSize(count);
     this.watch.watch(this.#dialers.keys());
@@ -289,11 +298,11 @@ export class LinkManager implements Links {
   #checkSize(members: number): void {
     const { linksMax } = this.#options;
     const isLarge = members > linksMax;
-    if (isLarge && !this.#isLarge) this.#deps.logger.warn(largeClusterText, { members, linksMax });
+    if (isLarge && !this.#isLarge) this.#deps.logger.warn(largeClusterMessage, { members, linksMax });
     this.#isLarge = isLarge;
   }
 
-  #wantLink(member: Member): void {
+  #ensureLink(member: Member): void {
     let dialer = this.#dialers.get(member.name);
     if (dialer === undefined) {
       const { self, clock, random } = { self: this.self, clock: this.#deps.clock, random: this.#deps.random };
@@ -339,16 +348,16 @@ export class LinkManager implements Links {
    * Reports a member that stays alive but cannot be dialed: it is behind a firewall, or has a wrong address. A crashed
    * member would have become `failed` by then.
    */
-  #onUnreachable({ name, address }: Omit<DialTarget, 'epoch'>, fault: DialFault | HelloRefusal): void {
+  #onUnreachable({ name, address }: Omit<DialTarget, 'epoch'>, failure: DialFailure | HelloRefusal): void {
     const isAlive = this.#deps.membership.findMember(name)?.status === 'alive';
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
-    if (isAlive && failingMs >= unreachableMs) this.faults.report('unreachable', name, { address, fault });
+    if (isAlive && failingMs >= unreachableMs) this.faults.report('unreachable', name, { address, fault: failure });
   }
 
   #onRefused({ name, address }: DialTarget, why: HelloRefusal): void {
-    const fault = refusalFaults[why];
-    if (fault !== undefined) {
-      this.faults.report(fault, name, { address });
+    const failure = refusalErrors[why];
+    if (failure !== undefined) {
+      this.faults.report(failure, name, { address });
       return;
     }
     this.#deps.logger.info('hello refused', { node: name, address, why });
@@ -401,7 +410,7 @@ export class LinkManager implements Links {
     clock.setTimer(after(clock.now(), this.#options.replacedDrainMs), () => old.close('replaced'));
   }
 
-  #onEnded(link: RsocketLink, reason: LinkEnd): void {
+  #onEnded(link: RsocketLink, reason: LinkEndReason): void {
     this.#acceptor.onEnded(link);
     this.#drain.check();
     const { peer } = link;
@@ -413,7 +422,7 @@ export class LinkManager implements Links {
     else if (reason === 'closed' || reason === 'left') this.#report(peer, 'closed');
     if (this.#hub.findLink(peer.name) !== undefined) return;
     if (this.#hasHungUp(link)) this.#hungUp.set(peer.name, peer);
-    this.#review();
+    this.#reconcile();
   }
 
   /**
@@ -436,11 +445,11 @@ function isPresent(member: Member): boolean {
   return member.status === 'alive' || member.status === 'suspect';
 }
 
-const largeClusterText =
+const largeClusterMessage =
   'this cluster has more members than linksMax; this node still links to each of them, which takes memory and time: raise linksMax if this number of nodes is intended';
 
 /** The error to report for each refusal that persists until an operator changes something. */
-const refusalFaults: Readonly<Partial<Record<HelloRefusal, LinkFault>>> = {
+const refusalErrors: Readonly<Partial<Record<HelloRefusal, LinkErrorKind>>> = {
   'wrong-key': 'wrong-key',
   'wrong-certificate': 'wrong-certificate',
   unauthorized: 'refused',

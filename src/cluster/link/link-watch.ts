@@ -17,15 +17,15 @@ import { isWinner } from './tie-break.js';
 
 // Durations are counted in checks, one every `watchMs`, so a stall of this process counts as a single check.
 /** Checks without data after which a link gets a KEEPALIVE. */
-const pingLooks = 2;
+const pingChecks = 2;
 /** Checks without data after which a link counts as silent, and a relay is tried. */
-const silentLooks = 4;
+const silentChecks = 4;
 /** Checks without data after which the silence is reported to the membership, because no relay has helped. */
-const reportLooks = 5;
+const reportChecks = 5;
 /** Additional checks that the node with the larger name waits, so that both rarely dial at the same time. */
-const yieldLooks = 2;
+const yieldChecks = 2;
 /** Checks between attempts to return to the direct route, and between later attempts to find a relay. */
-const retryLooks = 8;
+const retryChecks = 8;
 
 export interface LinkWatchDeps {
   readonly dial: DialDeps;
@@ -44,7 +44,7 @@ export interface LinkWatchDeps {
 export type RelayedListener = (name: string, via: string) => () => void;
 
 /** The state of the route to one member. */
-interface Way {
+interface MemberRoute {
   link: RsocketLink | undefined;
   /** `link.receivedBytes` at the last check. */
   receivedBytes: number;
@@ -81,19 +81,19 @@ export class LinkWatch {
   readonly #deps: LinkWatchDeps;
   readonly #relay: Relay;
   readonly #linkless: LinklessWatch;
-  readonly #ways = new Map<string, Way>();
+  readonly #routes = new Map<string, MemberRoute>();
   #listener: RelayedListener | undefined;
-  #cancelLook: CancelTimer | undefined;
+  #cancelChecks: CancelTimer | undefined;
 
   constructor(deps: LinkWatchDeps) {
     this.#deps = deps;
     this.#linkless = new LinklessWatch({
       ...deps,
-      hasNewData: () => this.#hasUpdates(),
+      hasNewData: () => this.#anyHasNewData(),
       redial: () => this.#redialSilent(),
     });
-    this.#relay = new Relay(deps.dial, (name) => (this.#isSound(name) ? this.#findMember(name)?.address : undefined));
-    if (this.#isOn) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
+    this.#relay = new Relay(deps.dial, (name) => (this.#isHealthy(name) ? this.#findMember(name)?.address : undefined));
+    if (this.#isEnabled) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
 
   /** Sets the only listener. It is also called for links that are already relayed. */
@@ -103,33 +103,33 @@ export class LinkWatch {
 
   /** Sets the members that should have a link. */
   watch(names: Iterable<string>): void {
-    if (!this.#isOn) return;
-    const wanted = new Set(names);
-    for (const [name, way] of this.#ways) {
-      if (wanted.has(name)) continue;
-      way.attempt?.dial.cancel();
-      way.clear?.();
-      this.#ways.delete(name);
+    if (!this.#isEnabled) return;
+    const expected = new Set(names);
+    for (const [name, route] of this.#routes) {
+      if (expected.has(name)) continue;
+      route.attempt?.dial.cancel();
+      route.clear?.();
+      this.#routes.delete(name);
     }
-    for (const name of wanted) if (!this.#ways.has(name)) this.#ways.set(name, createWay());
-    this.#lookLater();
+    for (const name of expected) if (!this.#routes.has(name)) this.#routes.set(name, createRoute());
+    this.#scheduleChecks();
   }
 
   stop(): void {
     this.#linkless.end();
     this.watch([]);
-    this.#cancelLook?.();
+    this.#cancelChecks?.();
   }
 
   /** The link to the relay through which this member is currently reached. */
   findRelay(name: string): Link | undefined {
-    const via = this.#ways.get(name)?.via;
+    const via = this.#routes.get(name)?.via;
     return via === undefined ? undefined : this.#deps.dial.hub.findLink(via);
   }
 
   /** True if the current or last link to a member goes through a relay. */
   isRelayed(name: string): boolean {
-    return this.#ways.get(name)?.via !== undefined;
+    return this.#routes.get(name)?.via !== undefined;
   }
 
   /**
@@ -137,10 +137,15 @@ export class LinkWatch {
    * this node itself may be the cause.
    */
   measureUnresponsiveMs(name: string): number {
-    const way = this.#ways.get(name);
-    if (way === undefined || way.quietChecks <= pingLooks || this.#hasUpdate(name, way) || !this.#hasSoundLink)
+    const route = this.#routes.get(name);
+    if (
+      route === undefined ||
+      route.quietChecks <= pingChecks ||
+      this.#hasNewData(name, route) ||
+      !this.#hasHealthyLink
+    )
       return 0;
-    return (way.quietChecks - pingLooks) * this.#deps.dial.hello.options.watchMs;
+    return (route.quietChecks - pingChecks) * this.#deps.dial.hello.options.watchMs;
   }
 
   /**
@@ -148,107 +153,115 @@ export class LinkWatch {
    * within a second, although the cause may be a firewall.
    */
   refused(name: string): void {
-    const way = this.#ways.get(name);
+    const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
-    if (way === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
+    if (route === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is unknown.
-    if (way.quietChecks >= silentLooks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
-    if (way.link !== undefined) this.#measure(name, way);
-    this.#findRelayedWay(name, way, 0);
+    if (route.quietChecks >= silentChecks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
+    if (route.link !== undefined) this.#measure(name, route);
+    this.#tryRelay(name, route, 0);
   }
 
-  get #isOn(): boolean {
+  get #isEnabled(): boolean {
     return this.#deps.dial.hello.options.capabilities.includes(relayCapability);
   }
 
-  get #hasSoundLink(): boolean {
-    return [...this.#ways.keys()].some((name) => this.#isSound(name));
+  get #hasHealthyLink(): boolean {
+    return [...this.#routes.keys()].some((name) => this.#isHealthy(name));
   }
 
   /** True if periodic checks are needed. With a single other member there is no relay to use. */
   get #isNeeded(): boolean {
     if (this.#linkless.isInOutage) return true;
-    return this.#ways.size >= 2 || [...this.#ways.values()].some(({ via }) => via !== undefined);
+    return this.#routes.size >= 2 || [...this.#routes.values()].some(({ via }) => via !== undefined);
   }
 
-  #lookLater(): void {
+  #scheduleChecks(): void {
     const { clock, hello } = this.#deps.dial;
-    if (this.#cancelLook !== undefined || !this.#isNeeded) return;
-    this.#cancelLook = onGrid(clock, hello.options.watchMs, () => {
-      for (const [name, way] of this.#ways) this.#measure(name, way);
-      for (const [name, way] of this.#ways) this.#decide(name, way);
-      this.#lookAtAll();
+    if (this.#cancelChecks !== undefined || !this.#isNeeded) return;
+    this.#cancelChecks = onGrid(clock, hello.options.watchMs, () => {
+      for (const [name, route] of this.#routes) this.#measure(name, route);
+      for (const [name, route] of this.#routes) this.#decide(name, route);
+      this.#checkAllLinks();
       if (this.#isNeeded) return;
-      this.#cancelLook?.();
-      this.#cancelLook = undefined;
+      this.#cancelChecks?.();
+      this.#cancelChecks = undefined;
     });
   }
 
-  #lookAtAll(): void {
-    let quietLooks = Infinity;
-    for (const way of this.#ways.values()) quietLooks = Math.min(quietLooks, way.quietChecks);
+  #checkAllLinks(): void {
+    let quietChecks = Infinity;
+    for (const route of this.#routes.values()) quietChecks = Math.min(quietChecks, route.quietChecks);
     // With only two nodes, neither can determine which one is cut off.
-    const isUnanswered = this.#ways.size >= 2 && quietLooks > pingLooks;
-    const members = isUnanswered ? [...this.#ways.keys()].flatMap((name) => this.#findMember(name) ?? []) : undefined;
-    this.#linkless.onCheck({ isHeard: quietLooks === 0, isSilent: quietLooks >= silentLooks, unanswering: members });
+    const isUnresponsive = this.#routes.size >= 2 && quietChecks > pingChecks;
+    const members = isUnresponsive
+      ? [...this.#routes.keys()].flatMap((name) => this.#findMember(name) ?? [])
+      : undefined;
+    this.#linkless.onCheck({ isHeard: quietChecks === 0, isSilent: quietChecks >= silentChecks, unanswering: members });
   }
 
   /** True if any link has received data since the last check. */
-  #hasUpdates(): boolean {
-    return [...this.#ways].some(([name, way]) => this.#hasUpdate(name, way));
+  #anyHasNewData(): boolean {
+    return [...this.#routes].some(([name, route]) => this.#hasNewData(name, route));
   }
 
-  #hasUpdate(name: string, way: Way): boolean {
+  #hasNewData(name: string, route: MemberRoute): boolean {
     const link = this.#deps.dial.hub.findLink(name);
-    return link !== undefined && (link !== way.link || link.receivedBytes !== way.receivedBytes);
+    return link !== undefined && (link !== route.link || link.receivedBytes !== route.receivedBytes);
   }
 
-  #measure(name: string, way: Way): void {
+  #measure(name: string, route: MemberRoute): void {
     const link = this.#deps.dial.hub.findLink(name);
-    if (link !== way.link) {
+    if (link !== route.link) {
       // Losing a relayed link does not mean that the direct route works, so treat the route as silent right away.
-      way.quietChecks = link === undefined && way.via !== undefined ? silentLooks - 1 : 0;
-      if (link !== undefined) this.#setWay(name, way, link, undefined);
-      way.link = link;
+      route.quietChecks = link === undefined && route.via !== undefined ? silentChecks - 1 : 0;
+      if (link !== undefined) this.#setRoute(name, route, link, undefined);
+      route.link = link;
     }
-    const isHeard = link !== undefined && link.receivedBytes !== way.receivedBytes;
+    const hasReceived = link !== undefined && link.receivedBytes !== route.receivedBytes;
     // Report the recovery now. The link itself would do so up to two seconds later.
-    if (isHeard && way.quietChecks >= reportLooks) this.#report(link.peer, 'heard');
-    way.receivedBytes = link?.receivedBytes ?? 0;
-    way.quietChecks = isHeard ? 0 : way.quietChecks + 1;
-    way.directLooks -= 1;
-    if (way.quietChecks === pingLooks) link?.engine.keepAlive();
-    this.#tellListener(name, way);
+    if (hasReceived && route.quietChecks >= reportChecks) this.#report(link.peer, 'heard');
+    route.receivedBytes = link?.receivedBytes ?? 0;
+    route.quietChecks = hasReceived ? 0 : route.quietChecks + 1;
+    route.directLooks -= 1;
+    if (route.quietChecks === pingChecks) link?.engine.keepAlive();
+    this.#notifyListener(name, route);
   }
 
-  #tellListener(name: string, way: Way): void {
-    if (way.link === undefined) {
+  #notifyListener(name: string, route: MemberRoute): void {
+    if (route.link === undefined) {
       // Withdraw the notification: the member may be dead, and a member of a static list is watched forever.
-      way.clear?.();
-      way.clear = undefined;
-    } else if (way.via !== undefined) way.clear ??= this.#listener?.(name, way.via);
+      route.clear?.();
+      route.clear = undefined;
+    } else if (route.via !== undefined) route.clear ??= this.#listener?.(name, route.via);
   }
 
-  #decide(name: string, way: Way): void {
-    if (way.quietChecks >= reportLooks && way.link !== undefined) this.#reportSilent(way.link.peer, way.quietChecks);
-    const waitLooks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldLooks;
-    const lateLooks = way.quietChecks - silentLooks - waitLooks;
-    if (lateLooks >= 0) this.#findRelayedWay(name, way, lateLooks);
-    else if (way.via !== undefined && way.link !== undefined && way.directLooks <= 0 && way.attempt === undefined) {
-      if (waitLooks === 0 || way.canDial) this.#dial(name, way, undefined);
-      else this.#tryDirect(name, way);
-      Object.assign(way, { directLooks: retryLooks, canDial: false });
+  #decide(name: string, route: MemberRoute): void {
+    if (route.quietChecks >= reportChecks && route.link !== undefined)
+      this.#reportSilent(route.link.peer, route.quietChecks);
+    const waitChecks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldChecks;
+    const overdueChecks = route.quietChecks - silentChecks - waitChecks;
+    if (overdueChecks >= 0) this.#tryRelay(name, route, overdueChecks);
+    else if (
+      route.via !== undefined &&
+      route.link !== undefined &&
+      route.directLooks <= 0 &&
+      route.attempt === undefined
+    ) {
+      if (waitChecks === 0 || route.canDial) this.#dial(name, route, undefined);
+      else this.#tryDirect(name, route);
+      Object.assign(route, { directLooks: retryChecks, canDial: false });
     }
   }
 
-  #findRelayedWay(name: string, way: Way, lateLooks: number): void {
-    if (way.attempt?.isDirect === false || (lateLooks > retryLooks && lateLooks % retryLooks !== 0)) return;
+  #tryRelay(name: string, route: MemberRoute, overdueChecks: number): void {
+    if (route.attempt?.isDirect === false || (overdueChecks > retryChecks && overdueChecks % retryChecks !== 0)) return;
     const relays = this.#deps.dial.hub
       .links()
-      .filter(({ peer }) => peer.name !== name && peer.capabilities.has(relayCapability) && this.#isSound(peer.name));
-    way.turn += 1;
-    const via = relays[way.turn % relays.length];
-    if (via !== undefined) this.#dial(name, way, via);
+      .filter(({ peer }) => peer.name !== name && peer.capabilities.has(relayCapability) && this.#isHealthy(peer.name));
+    route.turn += 1;
+    const via = relays[route.turn % relays.length];
+    if (via !== undefined) this.#dial(name, route, via);
   }
 
   /**
@@ -256,24 +269,24 @@ export class LinkWatch {
    * long again, and miss every period in which a flapping network is up.
    */
   #redialSilent(): void {
-    for (const [name, way] of this.#ways) {
-      if (way.link !== undefined && this.#isSilent(name, way)) this.#dial(name, way, undefined);
+    for (const [name, route] of this.#routes) {
+      if (route.link !== undefined && this.#isSilent(name, route)) this.#dial(name, route, undefined);
     }
   }
 
-  #isSilent(name: string, way: Way): boolean {
-    return way.quietChecks >= silentLooks && !this.#hasUpdate(name, way);
+  #isSilent(name: string, route: MemberRoute): boolean {
+    return route.quietChecks >= silentChecks && !this.#hasNewData(name, route);
   }
 
   /**
    * Reports a silent link to the membership, if another link works. Gossip probes are slow when two members fail
    * together: each is chosen to probe the other indirectly, and the prober then lowers its own health.
    */
-  #reportSilent(peer: LinkPeer, quietLooks: number): void {
+  #reportSilent(peer: LinkPeer, quietChecks: number): void {
     // A member that has refuted the suspicion is reported only once more. One without any link refutes the first time,
     // because it drops gossip only from the second datagram on.
-    if (quietLooks > reportLooks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
-    if (this.#hasSoundLink) this.#report(peer, 'silent');
+    if (quietChecks > reportChecks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
+    if (this.#hasHealthyLink) this.#report(peer, 'silent');
   }
 
   #report({ name, epoch, address }: LinkPeer, kind: 'silent' | 'heard'): void {
@@ -285,23 +298,23 @@ export class LinkWatch {
    * the same moment, and each would close the other's link. So the node with the larger name only tests, and replaces
    * the link much later if the other has not.
    */
-  #tryDirect(name: string, way: Way): void {
+  #tryDirect(name: string, route: MemberRoute): void {
     const { dial: deps } = this.#deps;
     const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
-      way.attempt = undefined;
+      route.attempt = undefined;
       if (outcome.kind !== 'welcome') return;
       outcome.link.close('closed');
-      Object.assign(way, { directLooks: 2 * retryLooks, canDial: true });
+      Object.assign(route, { directLooks: 2 * retryChecks, canDial: true });
     });
-    way.attempt = { dial, isDirect: true };
+    route.attempt = { dial, isDirect: true };
     dial.start(this.#findMember(name)?.address ?? '', deps.hello.options.dialTimeoutMs);
   }
 
-  #dial(name: string, way: Way, via: Link | undefined): void {
+  #dial(name: string, route: MemberRoute, via: Link | undefined): void {
     const member = this.#findMember(name);
     if (member === undefined) return;
     const { dial: direct, welcome } = this.#deps;
-    const { link: old, receivedBytes } = way;
+    const { link: old, receivedBytes } = route;
     const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? old) === old;
     let isWelcomed = false;
     // The other side replaces its link when it gets the proof. Until that is written, data on the old link aborts the
@@ -312,21 +325,21 @@ export class LinkWatch {
     const holdMs = old === undefined ? 0 : direct.hello.options.watchMs / 2;
     const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {
-      way.attempt = undefined;
+      route.attempt = undefined;
       if (outcome.kind !== 'welcome') return;
       const { link, peer } = outcome;
       isWelcomed = true;
-      const isOldSilent = this.#isSilent(name, way);
+      const isOldSilent = this.#isSilent(name, route);
       welcome(link, peer, isUnchanged());
       if (!link.up) return;
       if (isOldSilent) old?.close('silent');
-      this.#setWay(name, way, link, via?.peer.name);
+      this.#setRoute(name, route, link, via?.peer.name);
       if (via === undefined || !peer.capabilities.has(relayCapability)) return;
       const notice = { metadata: emptyBytes, data: textToBytes(via.peer.name), credit: 0 };
       link.open({ kind: 'relay', interaction: 'fire-and-forget', ...notice }, ignoringSink);
     });
-    way.attempt?.dial.cancel();
-    way.attempt = { dial, isDirect: via === undefined };
+    route.attempt?.dial.cancel();
+    route.attempt = { dial, isDirect: via === undefined };
     dial.start(member.address, direct.hello.options.dialTimeoutMs);
   }
 
@@ -337,8 +350,8 @@ export class LinkWatch {
   #accept(incoming: IncomingStream): StreamSink {
     const { hub } = this.#deps.dial;
     const { name } = incoming.stream.link.peer;
-    const [link, way] = [hub.findLink(name), this.#ways.get(name)];
-    if (way === undefined || link !== incoming.stream.link || link.peer.role !== 'peer') {
+    const [link, route] = [hub.findLink(name), this.#routes.get(name)];
+    if (route === undefined || link !== incoming.stream.link || link.peer.role !== 'peer') {
       hub.metrics.count('relay-refused');
       return refuse(incoming, 'only members may use a relay');
     }
@@ -346,30 +359,30 @@ export class LinkWatch {
     const data = incoming.payload.data();
     const via = data.length > nodeNameBytesMax ? '' : bytesToText(data);
     if (incoming.interaction !== 'fire-and-forget' || !isNodeName(via)) return refuse(incoming, 'malformed');
-    this.#setWay(name, way, link, via);
+    this.#setRoute(name, route, link, via);
     return ignoringSink;
   }
 
-  #setWay(name: string, way: Way, link: RsocketLink, via: string | undefined): void {
+  #setRoute(name: string, route: MemberRoute, link: RsocketLink, via: string | undefined): void {
     const { dial, logger, onRouteChanged } = this.#deps;
-    const wasRelayed = way.via !== undefined;
-    way.clear?.();
-    Object.assign(way, { ...createWay(), link, via, attempt: way.attempt, turn: way.turn });
+    const wasRelayed = route.via !== undefined;
+    route.clear?.();
+    Object.assign(route, { ...createRoute(), link, via, attempt: route.attempt, turn: route.turn });
     if (via !== undefined) {
       dial.hub.metrics.count('relayed');
-      logger.warn(relayedText, { node: name, via });
+      logger.warn(relayedMessage, { node: name, via });
       // Close the connections on the silent route, or their streams would wait until their deadlines.
       for (const one of dial.hub.connections) if (one !== link && one.peer.name === name) one.close('silent');
-      this.#lookLater();
+      this.#scheduleChecks();
     } else if (wasRelayed) logger.info('the link is direct again', { node: name });
     if (via !== undefined || wasRelayed) onRouteChanged(name);
   }
 
   /** True if the link to a member is direct and has received data recently. */
-  #isSound(name: string): boolean {
-    const way = this.#ways.get(name);
+  #isHealthy(name: string): boolean {
+    const route = this.#routes.get(name);
     const isLinked = this.#deps.dial.hub.findLink(name)?.peer.role === 'peer';
-    return isLinked && way !== undefined && way.via === undefined && way.quietChecks <= pingLooks;
+    return isLinked && route !== undefined && route.via === undefined && route.quietChecks <= pingChecks;
   }
 
   #findMember(name: string): Member | undefined {
@@ -377,7 +390,7 @@ export class LinkWatch {
   }
 }
 
-function createWay(): Way {
+function createRoute(): MemberRoute {
   return {
     link: undefined,
     via: undefined,
@@ -385,11 +398,11 @@ function createWay(): Way {
     attempt: undefined,
     receivedBytes: 0,
     quietChecks: 0,
-    directLooks: retryLooks,
+    directLooks: retryChecks,
     canDial: false,
     turn: 0,
   };
 }
 
-const relayedText =
+const relayedMessage =
   'a member cannot be reached directly, so its link goes through another member: check the network between the two';

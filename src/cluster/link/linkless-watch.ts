@@ -8,12 +8,12 @@ import { Dial, type DialDeps } from './dial.js';
  * Checks after which an outage ends if no datagram has arrived. The node is then fully partitioned, which gossip
  * detects by itself.
  */
-const quietLooksMax = 7;
+const quietChecksMax = 7;
 /**
  * Checks after which an outage ends in any case. The dials that would end it may never succeed, for example behind a
  * firewall that only allows incoming connections.
  */
-const looksMax = 120;
+const outageChecksMax = 120;
 /** Maximum delay between the first datagram of a member that was only blocked and data on its link. */
 const graceMs = 100;
 
@@ -28,7 +28,7 @@ export interface LinklessWatchDeps {
 }
 
 /** The result of one check of all links. */
-export interface LinksLook {
+export interface LinksCheck {
   /** True if any link has received data since the last check. */
   readonly isHeard: boolean;
   /** True if all links have been quiet for so long that they count as silent. */
@@ -38,7 +38,7 @@ export interface LinksLook {
 }
 
 /** An outage: a period in which no link receives data. */
-interface Absence {
+interface Outage {
   readonly unignore: Unlisten;
   /** Checks since the outage began. */
   looks: number;
@@ -58,7 +58,7 @@ interface Absence {
  */
 export class LinklessWatch {
   readonly #deps: LinklessWatchDeps;
-  #absence: Absence | undefined;
+  #outage: Outage | undefined;
   /**
    * True if a link has received data since the last outage began. A node that never had a link has nothing that others
    * wait for.
@@ -71,26 +71,26 @@ export class LinklessWatch {
 
   /** True during an outage. Checks must then continue even if no members are left. */
   get isInOutage(): boolean {
-    return this.#absence !== undefined;
+    return this.#outage !== undefined;
   }
 
-  onCheck({ isHeard, isSilent, unanswering }: LinksLook): void {
-    const absence = this.#absence;
+  onCheck({ isHeard, isSilent, unanswering }: LinksCheck): void {
+    const outage = this.#outage;
     this.#wasLinked ||= isHeard;
-    if (absence === undefined) {
+    if (outage === undefined) {
       if (unanswering !== undefined && this.#wasLinked) this.#begin(unanswering);
       return;
     }
-    absence.looks += 1;
-    absence.isSilent ||= isSilent;
-    if (isHeard || absence.looks > (absence.firstGossipAt === undefined ? quietLooksMax : looksMax)) this.end();
+    outage.looks += 1;
+    outage.isSilent ||= isSilent;
+    if (isHeard || outage.looks > (outage.firstGossipAt === undefined ? quietChecksMax : outageChecksMax)) this.end();
   }
 
   end(): void {
-    const absence = this.#absence;
-    this.#absence = undefined;
-    absence?.unignore();
-    absence?.dial?.cancel();
+    const outage = this.#outage;
+    this.#outage = undefined;
+    outage?.unignore();
+    outage?.dial?.cancel();
   }
 
   #begin(members: readonly Member[]): void {
@@ -98,16 +98,16 @@ export class LinklessWatch {
     const unignore = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
     if (unignore === undefined) return;
     const nothingYet = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
-    this.#absence = { unignore, looks: 0, ...nothingYet };
+    this.#outage = { unignore, looks: 0, ...nothingYet };
   }
 
   #isIgnored(member: Member): boolean {
-    const absence = this.#absence;
-    if (absence === undefined || this.#deps.hasNewData()) return false;
+    const outage = this.#outage;
+    if (outage === undefined || this.#deps.hasNewData()) return false;
     const { clock } = this.#deps.dial;
-    absence.firstGossipAt ??= clock.now();
-    if (!absence.isSilent || clock.now() - absence.firstGossipAt < graceMs) return false;
-    clock.afterTurn(() => this.#dial(absence, member));
+    outage.firstGossipAt ??= clock.now();
+    if (!outage.isSilent || clock.now() - outage.firstGossipAt < graceMs) return false;
+    clock.afterTurn(() => this.#dial(outage, member));
     return true;
   }
 
@@ -115,23 +115,23 @@ export class LinklessWatch {
    * Tests the network with a new connection. That succeeds as soon as the network is back, while an old one waits for
    * its next TCP retransmission.
    */
-  #dial(absence: Absence, { name, address }: Member): void {
-    if (absence !== this.#absence || absence.dial !== undefined) return;
+  #dial(outage: Outage, { name, address }: Member): void {
+    if (outage !== this.#outage || outage.dial !== undefined) return;
     const { dial: deps, logger } = this.#deps;
-    absence.dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
-      absence.dial = undefined;
+    outage.dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
+      outage.dial = undefined;
       if (outcome.kind === 'welcome') {
         outcome.link.close('closed');
         this.end();
         this.#deps.redial();
-      } else if (!absence.isReported) {
-        absence.isReported = true;
-        logger.warn(linklessText, { node: name, address });
+      } else if (!outage.isReported) {
+        outage.isReported = true;
+        logger.warn(linklessMessage, { node: name, address });
       }
     });
-    absence.dial.start(address, 4 * deps.hello.options.watchMs);
+    outage.dial.start(address, 4 * deps.hello.options.watchMs);
   }
 }
 
-const linklessText =
+const linklessMessage =
   'this node gets gossip but has no link to a member, so it lets the others continue without it: check the network and the firewall for TCP';

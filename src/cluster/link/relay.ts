@@ -55,8 +55,8 @@ export class Relay {
     const { clock, connections, hub } = this.#deps;
     const { stream, payload } = incoming;
     const name = payload.data();
-    const addressText = name.length > nodeNameBytesMax ? undefined : this.#findAddress(bytesToText(name));
-    const address = addressText === undefined ? undefined : toAddress(addressText);
+    const addressString = name.length > nodeNameBytesMax ? undefined : this.#findAddress(bytesToText(name));
+    const address = addressString === undefined ? undefined : toAddress(addressString);
     if (address === undefined || this.#count >= relayedMax) {
       hub.metrics.count('relay-refused');
       return refuse(incoming, address === undefined ? 'no such member is reached from here' : 'too many are relayed');

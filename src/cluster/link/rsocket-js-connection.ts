@@ -79,7 +79,7 @@ export class RsocketJsConnection implements JsTransport {
     if (frame.type === 0x0a && Boolean(frame.metadata)) {
       return { ...frame, flags: frame.flags | 0x100 };
     }
-    if (frame.type === 0x0b && frame.streamId !== 0) return { ...frame, ...readErrorText(frame.message) };
+    if (frame.type === 0x0b && frame.streamId !== 0) return { ...frame, ...decodeErrorMessage(frame.message) };
     if (frame.type === 0x01 && this.times !== undefined) {
       return { ...frame, keepAlive: this.times.keepAliveMs, lifetime: this.times.lifetimeMs };
     }
@@ -96,11 +96,11 @@ interface Listener<T> {
 export const endlessMs = 0x7fff_ffff;
 
 /** Puts the code of an error into its message, which is all that the library keeps. */
-export function encodeErrorText(code: number, text: string): string {
-  return `\u0000${code}\u0000${text}`;
+export function encodeErrorMessage(code: number, message: string): string {
+  return `\u0000${code}\u0000${message}`;
 }
 
-function readErrorText(message: string): { readonly code: number; readonly message: string } {
+function decodeErrorMessage(message: string): { readonly code: number; readonly message: string } {
   const [start, code, ...rest] = message.split('\u0000');
   return start === '' && code !== undefined
     ? { code: Number(code), message: rest.join('\u0000') }

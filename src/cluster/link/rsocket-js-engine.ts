@@ -19,7 +19,7 @@ import {
   type IncomingStream,
   type Interaction,
   type Link,
-  type LinkEnd,
+  type LinkEndReason,
   type Stream,
   type StreamRequest,
   type StreamSink,
@@ -34,10 +34,10 @@ import type { EngineOptions } from './machine/rsocket-options.js';
 import { decodeSetup, isSetupRefusal, type Setup, type SetupRefusal } from './machine/setup.js';
 import { newCounters, type RsocketCounters } from './machine/stream.js';
 import type { EngineFactory, LinkEngine } from './link-engine.js';
-import { endlessMs, RsocketJsConnection, encodeErrorText, toNodeBytes } from './rsocket-js-connection.js';
+import { endlessMs, RsocketJsConnection, encodeErrorMessage, toNodeBytes } from './rsocket-js-connection.js';
 import type { JsSocket, RsocketJs } from './rsocket-js-module.js';
 import { openJsStream } from './rsocket-js-requester.js';
-import { type BeginStream, createJsResponder, type JsEnds } from './rsocket-js-responder.js';
+import { type BeginStream, createJsResponder, type JsEndpoints } from './rsocket-js-responder.js';
 import { type JsPayload, type RsocketJsHost, RsocketJsStream } from './rsocket-js-stream.js';
 
 /** Creates engines that run on rsocket-js, for `createEngine` of `LinkManager`. */
@@ -77,7 +77,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   /** Total bytes that the library has encoded. */
   #encodedBytes = 0;
   /** Total bytes written to the connection. Never more than `#encodedBytes`. */
-  #handedBytes = 0;
+  #writtenBytes = 0;
 
   constructor(js: RsocketJs, deps: EngineDeps, options: EngineOptions) {
     this.#js = js;
@@ -89,14 +89,14 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#joined = new JoinedFrames(options, deps.pool);
     this.#wire = new RsocketJsConnection(
       js,
-      (bytes) => this.#encoded(bytes),
+      (bytes) => this.#onEncoded(bytes),
       () => undefined,
     );
     if (!deps.isClient) this.#startServer();
   }
 
   get bufferedBytes(): number {
-    return this.#deps.target.bufferedBytes + this.#encodedBytes - this.#handedBytes;
+    return this.#deps.target.bufferedBytes + this.#encodedBytes - this.#writtenBytes;
   }
 
   get isChoked(): boolean {
@@ -157,7 +157,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     if (isFull || this.#streams.size >= this.#options.streamsMax) return 'full';
     const stream = new RsocketJsStream(this, request.interaction, true);
     stream.sink = sink;
-    this.#list(stream, Math.max(tag, 0));
+    this.#register(stream, Math.max(tag, 0));
     const payload = this.toPayload(tag < 0 ? request.metadata : withTag(tag, request.metadata), request.data);
     const credit = Math.max(1, Math.min(Math.floor(request.credit), frame.int31Max));
     openJsStream(this.#js, socket, stream, { payload, credit });
@@ -188,11 +188,11 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#isFlushDue = false;
     if (this.#state === 'closed') return;
     this.#write();
-    if (!this.isChoked) this.#relieve();
+    if (!this.isChoked) this.#wakeWaiting();
   }
 
   drained(): void {
-    if (this.#state !== 'closed') this.#relieve();
+    if (this.#state !== 'closed') this.#wakeWaiting();
   }
 
   keepAlive(): void {
@@ -214,10 +214,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#pending = [];
   }
 
-  *endStreams(reason: LinkEnd): Sliced<void> {
+  *endStreams(reason: LinkEndReason): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams) {
-      stream.onLinkEnd(reason, !stream.isRequester || stream.requestEnd <= this.#handedBytes);
+      stream.onLinkEnd(reason, !stream.isRequester || stream.requestEnd <= this.#writtenBytes);
       yield;
     }
     // Close the transport last, so that the streams get the real reason before the library reports its own. This also
@@ -269,7 +269,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 
   toError(code: number, text: string): Error {
-    return new Error(encodeErrorText(code, text));
+    return new Error(encodeErrorMessage(code, text));
   }
 
   #onSetup(id: number, type: number, bytes: Uint8Array): void {
@@ -278,11 +278,11 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
       return;
     }
     const setup = decodeSetup(bytes);
-    const answer = isSetupRefusal(setup) ? setup : this.#effects.onSetup(setup);
-    if (typeof answer !== 'string') {
+    const decision = isSetupRefusal(setup) ? setup : this.#effects.onSetup(setup);
+    if (typeof decision !== 'string') {
       this.counters.refused += 1;
-      this.shut(answer.code, answer.text);
-    } else if (answer === 'wait') {
+      this.shut(decision.code, decision.text);
+    } else if (decision === 'wait') {
       this.#state = 'held';
       this.#heldSetup = bytes;
       this.#reader.hold();
@@ -293,15 +293,15 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 
   #onStreamFrame(id: number, type: number, bytes: Uint8Array): void {
-    const isOwn = (id % 2 === 1) === this.#deps.isClient;
+    const isLocalStream = (id % 2 === 1) === this.#deps.isClient;
     // The responder of a channel can cancel, and still send.
-    if (type === frame.typeError || (type === frame.typeCancel && !isOwn)) this.#joined.drop(id);
+    if (type === frame.typeError || (type === frame.typeCancel && !isLocalStream)) this.#joined.drop(id);
     const taken = this.#joined.take(id, bytes);
     if (taken instanceof Uint8Array) this.#feed(taken);
-    else if (taken !== undefined) this.#refuse(id, isOwn, taken);
+    else if (taken !== undefined) this.#refuse(id, isLocalStream, taken);
   }
 
-  #refuse(streamId: number, isOwn: boolean, { why, type }: RefusedPayload): void {
+  #refuse(streamId: number, isLocalStream: boolean, { why, type }: RefusedPayload): void {
     if (why === 'too-large') this.counters.oversize += 1;
     else this.#malformed();
     if (type === frame.typeRequestFnf || this.#state === 'closed') return;
@@ -314,7 +314,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     const message = bytesToText(body);
     const error = { type: 0x0b, streamId, flags: 0, code, message } as const;
     this.#wire.sendOne(
-      isOwn ? { type: 0x09, streamId, flags: 0 } : { ...error, message: encodeErrorText(code, message) },
+      isLocalStream ? { type: 0x09, streamId, flags: 0 } : { ...error, message: encodeErrorMessage(code, message) },
     );
     if (isBegun) this.#feed(this.#js.core.serializeFrame(error));
   }
@@ -361,13 +361,13 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   /** Passes a request to its acceptor. */
   readonly #beginStream: BeginStream = (interaction, payload, ends) => this.#begin(interaction, payload, ends);
 
-  #begin(interaction: Interaction, payload: JsPayload, ends: JsEnds): RsocketJsStream {
+  #begin(interaction: Interaction, payload: JsPayload, ends: JsEndpoints): RsocketJsStream {
     const stream = new RsocketJsStream(this, interaction, false);
     stream.down = ends.down;
     stream.up = ends.up;
     stream.sendCredit = ends.credit;
     stream.payload = PayloadView.of(payload.metadata ?? emptyBytes, payload.data ?? emptyBytes);
-    this.#list(stream, 0);
+    this.#register(stream, 0);
     if (this.#isRefusing || this.#streams.size > this.#options.streamsMax) {
       this.counters.refused += 1;
       stream.fail(
@@ -386,7 +386,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     return stream;
   }
 
-  #list(stream: RsocketJsStream, tag: number): void {
+  #register(stream: RsocketJsStream, tag: number): void {
     stream.tag = tag;
     this.#streams.add(stream);
     this.#count(tag, 1);
@@ -396,7 +396,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#countByTag[tag] = (this.#countByTag[tag] ?? 0) + change;
   }
 
-  #encoded(bytes: Uint8Array): void {
+  #onEncoded(bytes: Uint8Array): void {
     if (this.#state === 'closed') return;
     const type = (bytes[7] ?? 0) >>> 2;
     if (type === frame.typeCancel || type === frame.typeError) this.#joined.drop(frame.readI32(bytes, 3));
@@ -411,12 +411,12 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     const pending = this.#pending;
     this.#pending = [];
     for (const bytes of pending) {
-      this.#handedBytes += bytes.length;
+      this.#writtenBytes += bytes.length;
       this.#deps.target.write(bytes);
     }
   }
 
-  #relieve(): void {
+  #wakeWaiting(): void {
     const waiting = this.#waiting;
     this.#waiting = new Set();
     for (const stream of waiting) stream.notifyCredit();

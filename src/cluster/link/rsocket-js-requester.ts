@@ -23,8 +23,8 @@ export function openJsStream(js: RsocketJs, socket: JsSocket, stream: RsocketJsS
         onSubscribe: (cancel) => {
           stream.up = { request: () => undefined, cancel };
         },
-        onComplete: (answer) => stream.onItem(answer.metadata ?? emptyBytes, answer.data ?? emptyBytes, true),
-        onError: (error) => stream.onError(toFault(error)),
+        onComplete: (response) => stream.onItem(response.metadata ?? emptyBytes, response.data ?? emptyBytes, true),
+        onError: (error) => stream.onError(toStreamFailure(error)),
       });
       return;
     case 'stream':
@@ -43,7 +43,7 @@ function receiveFrom(source: Flowable<JsPayload>, stream: RsocketJsStream, credi
     },
     onNext: (item) => stream.onItem(item.metadata ?? emptyBytes, item.data ?? emptyBytes, false),
     onComplete: () => stream.onComplete(),
-    onError: (error) => stream.onError(toFault(error)),
+    onError: (error) => stream.onError(toStreamFailure(error)),
   });
 }
 
@@ -67,13 +67,13 @@ function sourceOf(js: RsocketJs, stream: RsocketJsStream, first: JsPayload): Flo
 }
 
 /** Converts an error of the library, which carries the code and message of the ERROR frame in `source`. */
-export function toFault(error: Error): StreamFault {
+export function toStreamFailure(error: Error): StreamFault {
   const source: unknown = Reflect.get(error, 'source');
   const code: unknown = typeof source === 'object' && source !== null ? Reflect.get(source, 'code') : undefined;
-  const text: unknown = typeof source === 'object' && source !== null ? Reflect.get(source, 'message') : undefined;
+  const message: unknown = typeof source === 'object' && source !== null ? Reflect.get(source, 'message') : undefined;
   return {
     kind: 'remote',
     code: typeof code === 'number' ? code : streamErrorCodes.applicationError,
-    data: textToBytes(typeof text === 'string' ? text : error.message),
+    data: textToBytes(typeof message === 'string' ? message : error.message),
   };
 }

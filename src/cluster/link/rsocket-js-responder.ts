@@ -2,17 +2,17 @@ import type { Flowable, Single } from 'rsocket-flowable';
 import { emptyBytes } from '../../base/bytes.js';
 import type { Interaction } from './api.js';
 import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
-import { toFault } from './rsocket-js-requester.js';
+import { toStreamFailure } from './rsocket-js-requester.js';
 import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.js';
 
 /** Passes a request to its acceptor, and connects the stream to the library's subscriber and subscription. */
-export type BeginStream = (interaction: Interaction, payload: JsPayload, ends: JsEnds) => RsocketJsStream;
+export type BeginStream = (interaction: Interaction, payload: JsPayload, ends: JsEndpoints) => RsocketJsStream;
 
 /**
  * The library's subscriber (`down`, for outgoing items) and subscription (`up`, for incoming items) of a stream that a
  * peer opened.
  */
-export interface JsEnds {
+export interface JsEndpoints {
   readonly down?: JsSubscriber;
   readonly up?: JsSubscription | undefined;
   /** Initial number of items that may be sent. */
@@ -27,7 +27,7 @@ export function createJsResponder(js: RsocketJs, begin: BeginStream): JsResponde
     requestResponse: (payload): Single<JsPayload> =>
       new SingleClass<JsPayload>((subject) => {
         const down: JsSubscriber = {
-          onComplete: (answer) => subject.onComplete(answer ?? {}),
+          onComplete: (response) => subject.onComplete(response ?? {}),
           onError: (error) => subject.onError(error),
         };
         let stream: RsocketJsStream | undefined;
@@ -64,7 +64,7 @@ function channelOf(js: RsocketJs, begin: BeginStream, payloads: Flowable<JsPaylo
           else stream.onItem(item.metadata ?? emptyBytes, item.data ?? emptyBytes, false);
         },
         onComplete: () => stream?.onComplete(),
-        onError: (error) => stream?.onError(toFault(error)),
+        onError: (error) => stream?.onError(toStreamFailure(error)),
       });
     };
     let isBegun = false;

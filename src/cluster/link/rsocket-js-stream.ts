@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.js';
 import { emptyBytes } from '../../base/bytes.js';
 import { PayloadView } from '../../base/payload-view.js';
 import { bytesToText } from '../../base/text.js';
-import type { IncomingStream, Interaction, Link, LinkEnd, Stream, StreamFault, StreamSink } from './api.js';
+import type { IncomingStream, Interaction, Link, LinkEndReason, Stream, StreamFault, StreamSink } from './api.js';
 
 /**
  * Adapts a stream of rsocket-js to `Stream`. The outgoing direction is a subscriber of the library, and the incoming
@@ -28,7 +28,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
   /** The library's subscription to the peer's items. */
   up: JsSubscription | undefined;
   readonly #host: RsocketJsHost;
-  #isListed = true;
+  #isRegistered = true;
 
   constructor(host: RsocketJsHost, interaction: Interaction, isRequester: boolean) {
     this.#host = host;
@@ -105,7 +105,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
       this.isReceiving = false;
       this.releaseIfDone();
     }
-    this.#tell(() => {
+    this.#callSink(() => {
       this.sink.onNext(PayloadView.of(metadata, data));
       if (isLast) this.sink.onComplete();
     });
@@ -115,13 +115,13 @@ export class RsocketJsStream implements Stream, IncomingStream {
     if (!this.isReceiving) return;
     this.isReceiving = false;
     this.releaseIfDone();
-    this.#tell(() => this.sink.onComplete());
+    this.#callSink(() => this.sink.onComplete());
   }
 
-  onError(fault: StreamFault): void {
+  onError(failure: StreamFault): void {
     if (!this.isReceiving && !this.isSending) return;
     this.#end();
-    this.#tell(() => this.sink.onFail(fault));
+    this.#callSink(() => this.sink.onFail(failure));
   }
 
   onCancel(): void {
@@ -132,7 +132,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
     } else {
       this.#end();
     }
-    this.#tell(() => this.sink.onCancel());
+    this.#callSink(() => this.sink.onCancel());
   }
 
   onRequestN(count: number): void {
@@ -142,16 +142,16 @@ export class RsocketJsStream implements Stream, IncomingStream {
   }
 
   notifyCredit(): void {
-    if (this.credit > 0) this.#tell(() => this.sink.onCredit());
+    if (this.credit > 0) this.#callSink(() => this.sink.onCredit());
   }
 
-  onLinkEnd(reason: LinkEnd, written: boolean): void {
+  onLinkEnd(reason: LinkEndReason, written: boolean): void {
     this.onError({ kind: 'link', reason, written });
   }
 
   releaseIfDone(): void {
-    if (this.isSending || this.isReceiving || !this.#isListed) return;
-    this.#isListed = false;
+    if (this.isSending || this.isReceiving || !this.#isRegistered) return;
+    this.#isRegistered = false;
     this.#host.release(this);
   }
 
@@ -176,7 +176,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
     this.releaseIfDone();
   }
 
-  #tell(call: () => void): void {
+  #callSink(call: () => void): void {
     try {
       call();
     } catch (error) {

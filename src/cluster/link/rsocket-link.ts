@@ -1,7 +1,7 @@
 import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../base/clock.js';
 import { finishNow, type Sliced } from '../../base/time/slices.js';
 import type { ConnectionEnd, InnerConnection } from '../../io/transport/connections.js';
-import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
+import type { IncomingStream, Link, LinkEndReason, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
 import type { ClientScheduler } from './client-scheduler.js';
 import { FrameIntake } from './frame-intake.js';
 import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.js';
@@ -12,7 +12,7 @@ import type { EngineFactory, LinkEngine } from './link-engine.js';
 import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../base/bytes.js';
-import type { Stranger } from '../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../io/transport/stranger-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
@@ -37,7 +37,7 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly connection: InnerConnection;
   readonly engine: LinkEngine;
   /** The entry of an accepted connection in the limit of unauthenticated clients, until its handshake ends. */
-  stranger: Stranger | undefined;
+  stranger: UnauthenticatedConnection | undefined;
   readonly #owner: LinkOwner;
   readonly #clock: Clock;
   readonly #options: LinkOptions;
@@ -54,15 +54,15 @@ export class RsocketLink implements Link, RsocketEffects {
   #peer: LinkPeer;
   #state: 'hello' | 'up' | 'draining' | 'ended' = 'hello';
   /** When data last arrived, moved forward by any time in which this process was blocked or not reading. */
-  #heardAt: MonotonicMs;
+  #lastReceivedAt: MonotonicMs;
   /** Silence after which the link ends: the larger of the local option and the value in the peer's SETUP. */
   #lifetimeMs: number;
   #cancelTick: CancelTimer | undefined;
   /** The reason passed to `close`, to be reported when the engine has ended. */
-  #closing: LinkEnd | undefined;
+  #closing: LinkEndReason | undefined;
   #end: EngineEnd | undefined;
   #receivedBytes = 0;
-  #wasHeard = false;
+  #hasReceived = false;
   /** True while the login in SETUP is being checked. */
   #awaitsLogin = false;
   /**
@@ -71,7 +71,7 @@ export class RsocketLink implements Link, RsocketEffects {
    */
   #excess: Uint8Array | undefined;
   /** The reason with which a draining link closes after its last stream. */
-  #drainReason: LinkEnd = 'replaced';
+  #drainReason: LinkEndReason = 'replaced';
 
   constructor(deps: LinkDeps) {
     this.id = deps.id;
@@ -86,11 +86,11 @@ export class RsocketLink implements Link, RsocketEffects {
     const receive = (bytes: Uint8Array): void => this.#read(deps.clock.now(), bytes);
     if (!deps.isDialer) this.#intake = new FrameIntake(deps.scheduler, { connection: deps.connection, receive });
     this.#peer = unknownPeer;
-    this.#heardAt = deps.clock.now();
+    this.#lastReceivedAt = deps.clock.now();
     this.#lifetimeMs = deps.options.lifetimeMs;
     const { connection: target, pool, isDialer: isClient } = deps;
     this.engine = deps.createEngine(
-      { isClient, link: this, target, pool, effects: this, now: this.#heardAt },
+      { isClient, link: this, target, pool, effects: this, now: this.#lastReceivedAt },
       deps.options.engine,
     );
   }
@@ -151,14 +151,14 @@ export class RsocketLink implements Link, RsocketEffects {
 
   /** Time since data last arrived. */
   get quietMs(): number {
-    return this.#clock.now() - this.#heardAt;
+    return this.#clock.now() - this.#lastReceivedAt;
   }
 
   /** True if data arrived since the last call. */
   takeReceivedFlag(): boolean {
-    const wasHeard = this.#wasHeard;
-    this.#wasHeard = false;
-    return wasHeard;
+    const hasReceived = this.#hasReceived;
+    this.#hasReceived = false;
+    return hasReceived;
   }
 
   open(request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
@@ -180,7 +180,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#state = 'up';
     if (this.#isClient()) {
       this.#intake?.throttle(peer.account ?? peer.name);
-      if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#cut());
+      if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#abort());
     } else this.#intake = undefined;
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
@@ -195,7 +195,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** Opens no more streams and refuses those of the peer. Open streams continue; after the last one the link closes. */
-  drain(reason: LinkEnd): void {
+  drain(reason: LinkEndReason): void {
     if (this.#state !== 'up') return;
     this.#state = 'draining';
     this.#drainReason = reason;
@@ -204,7 +204,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** Closes the link. If `why` is given, the peer gets it in the ERROR frame instead of `reason`. */
-  close(reason: LinkEnd, why?: string): void {
+  close(reason: LinkEndReason, why?: string): void {
     if (this.#state === 'ended') return;
     if (reason === 'silent' || reason === 'reset') {
       this.#finish(reason, true);
@@ -213,8 +213,8 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#closing = reason;
     const { connectionError, connectionClose } = connectionErrorCodes;
     // CONNECTION_CLOSE promises other RSocket peers that open streams may end first (Error Codes).
-    const isCut = this.#peer.role === 'stock' && this.engine.streamCount > 0;
-    this.engine.shut(reason === 'protocol' || isCut ? connectionError : connectionClose, why ?? reason);
+    const abortsStreams = this.#peer.role === 'stock' && this.engine.streamCount > 0;
+    this.engine.shut(reason === 'protocol' || abortsStreams ? connectionError : connectionClose, why ?? reason);
   }
 
   // Implementation of `RsocketEffects`.
@@ -228,10 +228,10 @@ export class RsocketLink implements Link, RsocketEffects {
 
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal {
     this.#lifetimeMs = Math.max(this.#options.lifetimeMs, setup.lifetimeMs);
-    const answer = this.#owner.onSetup(this, setup);
-    this.#awaitsLogin = answer === 'wait';
+    const decision = this.#owner.onSetup(this, setup);
+    this.#awaitsLogin = decision === 'wait';
     if (this.#awaitsLogin) this.#intake?.hold();
-    return answer;
+    return decision;
   }
 
   onRequest(stream: IncomingStream): StreamSink {
@@ -260,15 +260,15 @@ export class RsocketLink implements Link, RsocketEffects {
 
   readonly #flush = (): void => {
     this.engine.flush(this.#clock.now());
-    this.#onMoved();
+    this.#onProgress();
   };
 
   readonly #flushInTurn = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
     const now = this.#clock.now();
-    this.#heardAt = now;
-    this.#wasHeard = true;
+    this.#lastReceivedAt = now;
+    this.#hasReceived = true;
     this.#receivedBytes += bytes.length;
     this.stranger?.addReceivedBytes(bytes.length);
     const excessBytes = this.#state === 'hello' ? this.#receivedBytes - this.#options.helloBytesMax : 0;
@@ -309,7 +309,7 @@ export class RsocketLink implements Link, RsocketEffects {
 
   #read(now: MonotonicMs, bytes: Uint8Array): void {
     this.engine.receive(now, bytes);
-    this.#onMoved();
+    this.#onProgress();
   }
 
   /**
@@ -320,12 +320,12 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#reader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
   }
 
-  #cut(): void {
+  #abort(): void {
     if (this.#state === 'ended') this.connection.destroy();
     else this.#finish('reset', true);
   }
 
-  #onMoved(): void {
+  #onProgress(): void {
     this.#countUnread();
     this.#closeIfDrained();
     this.#owner.onMoved();
@@ -356,51 +356,52 @@ export class RsocketLink implements Link, RsocketEffects {
 
   /**
    * Checks for silence and sends a KEEPALIVE if one is due. Time in which this process was blocked does not count as
-   * silence, so a late tick moves `#heardAt` by its delay. The decision waits until the end of the turn, when bytes
+   * silence, so a late tick moves `#lastReceivedAt` by its delay. The decision waits until the end of the turn, when bytes
    * waiting in the socket have normally been read.
    */
   #tick(due: MonotonicMs): void {
     const now = this.#clock.now();
-    this.#heardAt = after(this.#heardAt, Math.min(now - due, now - this.#heardAt));
+    this.#lastReceivedAt = after(this.#lastReceivedAt, Math.min(now - due, now - this.#lastReceivedAt));
     // A peer does not count as silent while this side has paused reading.
-    if (this.#excess !== undefined || this.#intake?.isWaiting === true) this.#heardAt = now;
-    const lastHeard = this.#heardAt;
-    if (now - lastHeard > this.#lifetimeMs) {
+    if (this.#excess !== undefined || this.#intake?.isWaiting === true) this.#lastReceivedAt = now;
+    const lastReceivedAt = this.#lastReceivedAt;
+    if (now - lastReceivedAt > this.#lifetimeMs) {
       this.#clock.afterTurn(() => {
-        if (this.#heardAt === lastHeard) this.#finish('silent', true);
+        if (this.#lastReceivedAt === lastReceivedAt) this.#finish('silent', true);
       });
     }
     // An RSocket server expects KEEPALIVE from its client. Between two nodes one side is enough, because the other
     // responds.
-    const isWanted = this.#peer.role === 'stock' ? this.isDialer : now - lastHeard > this.#options.keepAliveMs / 2;
-    if (isWanted) this.engine.keepAlive();
+    const needsKeepAlive =
+      this.#peer.role === 'stock' ? this.isDialer : now - lastReceivedAt > this.#options.keepAliveMs / 2;
+    if (needsKeepAlive) this.engine.keepAlive();
     this.#owner.onTick(this);
     this.#tickLater();
   }
 
   /**
-   * Ends the link, and with `isDead` also destroys the connection. The streams and the owner are notified after this
+   * Ends the link, and with `shouldDestroy` also destroys the connection. The streams and the owner are notified after this
    * turn, so never inside one of their own calls.
    */
-  #finish(reason: LinkEnd, isDead: boolean): void {
+  #finish(reason: LinkEndReason, shouldDestroy: boolean): void {
     if (this.#state === 'ended') return;
 
     this.#state = 'ended';
-    if (isDead) this.#reader?.end();
+    if (shouldDestroy) this.#reader?.end();
     this.#cancelTick?.();
     this.engine.freeze();
-    if (isDead) this.connection.destroy();
+    if (shouldDestroy) this.connection.destroy();
     // Resume reading: a paused connection would never get past its unread bytes to the end.
     this.#resume();
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
-      const ending = this.#tellEnd(reason);
+      const ending = this.#notifyEnd(reason);
       if (this.#isClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, ending);
       else finishNow(ending);
     });
   }
 
-  *#tellEnd(reason: LinkEnd): Sliced<void> {
+  *#notifyEnd(reason: LinkEndReason): Sliced<void> {
     yield* this.engine.endStreams(reason);
     this.#owner.onEnded(this, reason);
   }
@@ -434,7 +435,7 @@ export interface LinkOwner {
   /** Called once per keep-alive period. */
   onTick(link: RsocketLink): void;
   /** Called once, after the link has ended and its streams were notified. */
-  onEnded(link: RsocketLink, reason: LinkEnd): void;
+  onEnded(link: RsocketLink, reason: LinkEndReason): void;
 }
 
 const unknownPeer: LinkPeer = {
@@ -446,7 +447,7 @@ const unknownPeer: LinkPeer = {
   capabilities: new Set(),
 };
 
-function endReason(end: EngineEnd): LinkEnd {
+function endReason(end: EngineEnd): LinkEndReason {
   if (end.by === 'self' || end.code !== connectionErrorCodes.connectionClose) return 'protocol';
   return end.text === 'left' || end.text === 'replaced' ? end.text : 'closed';
 }

@@ -29,7 +29,7 @@ export class StreamDrain {
   }
 
   async #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
-    return (await waitUntil(this.#clock, timeoutMs, condition, (look) => this.#waiting.add(look))) || condition();
+    return (await waitUntil(this.#clock, timeoutMs, condition, (check) => this.#waiting.add(check))) || condition();
   }
 }
 

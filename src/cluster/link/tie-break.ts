@@ -15,11 +15,11 @@ import type { NodeId } from '../../base/ids.js';
  *     same epoch     smaller         any                'replace'
  *     same epoch     larger          any                'duplicate', or 'replace' if it insists
  */
-export function judgeHello(self: NodeId, hello: HelloClaim, present: PresentLink): HelloVerdict {
-  const { linkEpoch, knownEpoch } = present;
+export function judgeHello(self: NodeId, hello: HelloClaim, current: CurrentLinkState): HelloVerdict {
+  const { linkEpoch, knownEpoch } = current;
   if (hello.epoch < Math.max(linkEpoch ?? 0, knownEpoch ?? 0)) return 'stale';
   const helloWins = hello.insists || isWinner(hello.name, self.name);
-  if (linkEpoch === undefined) return present.isDialing && !helloWins ? 'hold' : 'take';
+  if (linkEpoch === undefined) return current.isDialing && !helloWins ? 'hold' : 'take';
   return linkEpoch < hello.epoch || helloWins ? 'replace' : 'duplicate';
 }
 
@@ -34,7 +34,7 @@ export interface HelloClaim extends NodeId {
 }
 
 /** This node's current state towards the other node. */
-export interface PresentLink {
+export interface CurrentLinkState {
   /** The peer's epoch on the link that is up; `undefined` without a link. */
   readonly linkEpoch: number | undefined;
   /** The peer's epoch in the membership. */

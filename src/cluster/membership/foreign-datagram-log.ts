@@ -10,27 +10,27 @@ import type { ForeignReason } from './machine/swim-effects.js';
 export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #logger: Logger;
-  readonly #doubtsLabel: () => boolean;
-  readonly #limit = new KeyLimit(60_000, Object.keys(texts).length);
+  readonly #mayBeMislabeled: () => boolean;
+  readonly #limit = new KeyLimit(60_000, Object.keys(messages).length);
 
-  /** `doubtsLabel` returns true while a different label may be a mistake. */
-  constructor(clock: Pick<Clock, 'now'>, logger: Logger, doubtsLabel: () => boolean) {
+  /** `mayBeMislabeled` returns true while a different label may be a mistake. */
+  constructor(clock: Pick<Clock, 'now'>, logger: Logger, mayBeMislabeled: () => boolean) {
     this.#clock = clock;
     this.#logger = logger;
-    this.#doubtsLabel = doubtsLabel;
+    this.#mayBeMislabeled = mayBeMislabeled;
   }
 
   /** Logs that a datagram from `address` was rejected. */
   refused(address: string, reason: ForeignReason): void {
     if (!this.#limit.take(reason, this.#clock.now())) return;
     // Labels exist to keep clusters apart, so warn only if this node found no cluster and may have the wrong one.
-    if (reason === 'other-label' && !this.#doubtsLabel()) this.#logger.info(texts[reason], { address });
-    else this.#logger.warn(texts[reason], { address });
+    if (reason === 'other-label' && !this.#mayBeMislabeled()) this.#logger.info(messages[reason], { address });
+    else this.#logger.warn(messages[reason], { address });
   }
 }
 
 const remedy = 'give both the same key, or another label if they belong to different clusters';
-const texts: Readonly<Record<ForeignReason, string>> = {
+const messages: Readonly<Record<ForeignReason, string>> = {
   'other-label':
     'a node with another label contacts this one, so they do not join: give both the same label if they belong to one cluster',
   'other-key': `a node with another cluster key contacts this one, so they do not join: ${remedy}`,

@@ -4,9 +4,9 @@ import type { ClusterError } from '../../base/errors.js';
 /** Lets `start` wait until this node knows the other members, and remembers the last failed seed lookup. */
 export class Join {
   readonly #clock: Clock;
-  #settle: ((fault: ClusterError | undefined) => void) | undefined;
+  #settle: ((error: ClusterError | undefined) => void) | undefined;
   #cancelTimer: CancelTimer | undefined;
-  #lookUpFault: unknown;
+  #lookUpError: unknown;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -18,11 +18,11 @@ export class Join {
 
   /** The error of the last failed seed lookup. `undefined` if none failed. */
   get lookUpError(): unknown {
-    return this.#lookUpFault;
+    return this.#lookUpError;
   }
 
-  noteLookUpError(fault: unknown): void {
-    this.#lookUpFault = fault;
+  noteLookUpError(error: unknown): void {
+    this.#lookUpError = error;
   }
 
   /** Resolves with the error that is passed to `end`, or with `undefined` after `timeoutMs`. */
@@ -33,10 +33,10 @@ export class Join {
     });
   }
 
-  /** Ends the wait. `fault` is set if this node must not join. */
-  end(fault: ClusterError | undefined): void {
+  /** Ends the wait. `error` is set if this node must not join. */
+  end(error: ClusterError | undefined): void {
     this.#cancelTimer?.();
-    this.#settle?.(fault);
+    this.#settle?.(error);
     this.#settle = undefined;
   }
 }

@@ -11,8 +11,8 @@ export class MemberNotifier {
   readonly #clock: Clock;
   readonly #listeners = new Listeners<MemberEvent>();
   #waiting: MemberEvent[] = [];
-  #telling = false;
-  #planned = false;
+  #isNotifying = false;
+  #isFlushScheduled = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,8 +29,8 @@ export class MemberNotifier {
 
   /** Delivers the queued events to the listeners. */
   flush(): void {
-    if (this.#telling) return;
-    this.#telling = true;
+    if (this.#isNotifying) return;
+    this.#isNotifying = true;
     try {
       // Listeners may cause further events, which are delivered afterwards.
       while (this.#waiting.length > 0) {
@@ -39,16 +39,16 @@ export class MemberNotifier {
         for (const event of events) this.#listeners.tell(event);
       }
     } finally {
-      this.#telling = false;
+      this.#isNotifying = false;
     }
   }
 
   /** Schedules a `flush` after this turn of the event loop. */
   flushLater(): void {
-    if (this.#planned || this.#waiting.length === 0) return;
-    this.#planned = true;
+    if (this.#isFlushScheduled || this.#waiting.length === 0) return;
+    this.#isFlushScheduled = true;
     this.#clock.afterTurn(() => {
-      this.#planned = false;
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }

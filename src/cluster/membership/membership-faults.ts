@@ -1,27 +1,27 @@
 import { ClusterError, errorText } from '../../base/errors.js';
-import type { SwimFault } from './machine/swim-effects.js';
+import type { SwimError } from './machine/swim-effects.js';
 import type { ResolvedSwimMembershipOptions } from './membership-options.js';
 
 /** The error for a join that got no response in time. */
 export function joinFailed({ seeds, joinTimeoutMs }: ResolvedSwimMembershipOptions, cause: unknown): ClusterError {
-  const asked =
+  const subject =
     typeof seeds === 'function' ? 'no seed' : `none of the seeds ${[seeds].flat().join(', ').slice(0, 300)}`;
   const remedy =
     'check the addresses, the label and the key, and start a node there first; without joinRequired this node would start alone';
   const why = cause === undefined ? '' : ` (${errorText(cause)})`;
-  return new ClusterError('join-failed', `${asked} answered within ${joinTimeoutMs} ms${why}: ${remedy}`, { cause });
+  return new ClusterError('join-failed', `${subject} answered within ${joinTimeoutMs} ms${why}: ${remedy}`, { cause });
 }
 
 /** Converts the reason why this node may not join, or not stay, into an error that says what to do. */
-export function toClusterError(name: string, fault: SwimFault): ClusterError {
-  if (fault.kind === 'name-taken') {
-    const text = `another node named ${name} answers at ${fault.address}; give this one another name, or stop that one`;
-    return new ClusterError('name-taken', text, { details: fault });
+export function toClusterError(name: string, error: SwimError): ClusterError {
+  if (error.kind === 'name-taken') {
+    const message = `another node named ${name} answers at ${error.address}; give this one another name, or stop that one`;
+    return new ClusterError('name-taken', message, { details: error });
   }
-  const versions = `${fault.wireMin} to ${fault.wireMax}`;
+  const versions = `${error.wireMin} to ${error.wireMax}`;
   return new ClusterError(
     'incompatible',
-    `${fault.address} uses wire versions ${versions} only; update the older of the two releases`,
-    { details: fault },
+    `${error.address} uses wire versions ${versions} only; update the older of the two releases`,
+    { details: error },
   );
 }

@@ -35,7 +35,7 @@ export class MembershipLoop {
   #dueAt = Number.POSITIVE_INFINITY;
   /** True while the loop waits for the datagrams that queued up during a stall. No timer is set meanwhile. */
   #draining = false;
-  #heard = 0;
+  #receivedCount = 0;
   #late = false;
   #running = false;
 
@@ -57,7 +57,7 @@ export class MembershipLoop {
 
   /** Records that a datagram arrived. */
   heard(): void {
-    this.#heard += 1;
+    this.#receivedCount += 1;
   }
 
   /**
@@ -86,7 +86,7 @@ export class MembershipLoop {
     this.#cancel = undefined;
     if (lateMs > this.#times.stallMs) {
       this.#draining = true;
-      this.#drain(lateMs, this.#heard, drainTurnsMax);
+      this.#drain(lateMs, this.#receivedCount, drainTurnsMax);
       return;
     }
     if (this.#late) this.#user.onTime();
@@ -95,11 +95,11 @@ export class MembershipLoop {
     this.arm();
   }
 
-  #drain(lateMs: number, heardBefore: number, turnsLeft: number): void {
+  #drain(lateMs: number, receivedBefore: number, turnsLeft: number): void {
     this.#clock.afterTurn(() => {
       if (!this.#running) return;
-      if (turnsLeft === drainTurnsMax || (this.#heard !== heardBefore && turnsLeft > 0)) {
-        this.#drain(lateMs, this.#heard, turnsLeft - 1);
+      if (turnsLeft === drainTurnsMax || (this.#receivedCount !== receivedBefore && turnsLeft > 0)) {
+        this.#drain(lateMs, this.#receivedCount, turnsLeft - 1);
         return;
       }
       this.#draining = false;

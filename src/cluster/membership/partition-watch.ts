@@ -9,7 +9,7 @@ import { UserListeners } from './user-listeners.js';
 
 /**
  * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed less
- * than `memoryMs` ago. Members that left gracefully, or whose process is known to have ended, are forgotten. A
+ * than `lostRetentionMs` ago. Members that left gracefully, or whose process is known to have ended, are forgotten. A
  * partition begins when half are lost and ends when only a quarter are, so that the state does not flap.
  */
 export class PartitionWatch {
@@ -32,11 +32,11 @@ export class PartitionWatch {
     this.#listeners = new UserListeners(logger, 'partition');
     this.#clock = clock;
     for (const { name, epoch } of expected) this.#lost.set(name, { epoch, at: clock.now() });
-    this.#judge();
+    this.#evaluate();
   }
 
   get state(): PartitionState {
-    this.#forget();
+    this.#expireLost();
     return {
       knownCount: this.#reachable + this.#lost.size,
       lostCount: this.#lost.size,
@@ -69,7 +69,7 @@ export class PartitionWatch {
       this.#lost.delete(name);
     }
     this.#reachable = reachable;
-    this.#judge();
+    this.#evaluate();
   }
 
   /**
@@ -80,21 +80,21 @@ export class PartitionWatch {
     this.#ended.set(name, epoch);
     if (this.#lost.get(name)?.epoch !== epoch) return;
     this.#lost.delete(name);
-    this.#judge();
+    this.#evaluate();
   }
 
-  #forget(): void {
+  #expireLost(): void {
     const now = this.#clock.now();
     let forgot = false;
     for (const [name, { at }] of this.#lost) {
-      if (now - at < memoryMs) break;
+      if (now - at < lostRetentionMs) break;
       this.#lost.delete(name);
       forgot = true;
     }
-    if (forgot) this.#judge();
+    if (forgot) this.#evaluate();
   }
 
-  #judge(): void {
+  #evaluate(): void {
     const known = this.#reachable + this.#lost.size;
     const share = this.#lost.size / known;
     const partitioned = share >= (this.#partitioned && this.#hasHadQuorum ? endShare : beginShare);
@@ -108,7 +108,7 @@ export class PartitionWatch {
 }
 
 /** How long a failed member counts as lost. */
-const memoryMs = 3_600_000;
+const lostRetentionMs = 3_600_000;
 /** Maximum entries of `#ended`. If more members end at the same moment, the first ones count as lost. */
 const endedMax = 1024;
 const beginShare = 0.5;

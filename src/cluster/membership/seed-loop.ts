@@ -14,7 +14,7 @@ export interface SeedLoopUser {
   /** Returns true if a live member has this address. */
   isMemberAt(address: string): boolean;
   /** Called when a seed lookup failed. */
-  lookUpFailed(fault: unknown): void;
+  lookUpFailed(error: unknown): void;
 }
 
 /** The seeds, and how often they are contacted. */
@@ -68,11 +68,11 @@ export class SeedLoop {
         if (silent.length > 0) this.#user.contact(silent);
         silentCount += silent.length;
       },
-      failed: (fault) => {
-        if (this.#running) this.#user.lookUpFailed(fault);
+      failed: (error) => {
+        if (this.#running) this.#user.lookUpFailed(error);
       },
     });
-    await this.#within(this.#user.isJoining ? joinRetryMaxMs : lookUpMaxMs, lookUp);
+    await this.#awaitLookUp(this.#user.isJoining ? joinRetryMaxMs : lookUpMaxMs, lookUp);
     if (!this.#running) return;
     this.#attempts = silentCount > 0 ? this.#attempts + 1 : 0;
     const at = after(this.#clock.now(), this.#waitMs());
@@ -80,7 +80,7 @@ export class SeedLoop {
   }
 
   /** Resolves when the lookups have ended or `durationMs` has passed. A late result is still used. */
-  #within(durationMs: number, lookUp: Promise<void>): Promise<void> {
+  #awaitLookUp(durationMs: number, lookUp: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.setTimer(after(this.#clock.now(), durationMs), resolve);
       this.#cancel = cancel;
@@ -98,13 +98,13 @@ export class SeedLoop {
       const backoff = { backoffMs: joinRetryMs, backoffMaxMs: Math.max(joinRetryMs, joinRetryMaxMs) };
       return retryDelayMs(backoff, Math.max(0, this.#attempts - 1), this.#random);
     }
-    const slow = seedRetryMs * Math.min(slowest, 1 + this.#attempts / 10);
-    return jitterMs(this.#random, this.#user.isAlone ? Math.min(slow, seedRetryMs / 10) : slow, 0.3);
+    const intervalMs = seedRetryMs * Math.min(retryFactorMax, 1 + this.#attempts / 10);
+    return jitterMs(this.#random, this.#user.isAlone ? Math.min(intervalMs, seedRetryMs / 10) : intervalMs, 0.3);
   }
 }
 
 const joinRetryMaxMs = 1000;
 /** Maximum factor by which `seedRetryMs` grows while seeds stay silent. */
-const slowest = 10;
+const retryFactorMax = 10;
 /** How long an attempt waits for its lookups, so that one that hangs does not stop the retries of the other seeds. */
 const lookUpMaxMs = 10_000;

@@ -30,7 +30,7 @@ export interface SeedListener {
   /** Addresses that were not reported before. */
   found(addresses: readonly string[]): void;
   /** A seed could not be looked up. */
-  failed(fault: unknown): void;
+  failed(error: unknown): void;
 }
 
 /** Resolves seeds to addresses. A slow or failed lookup of one seed does not delay the others. */
@@ -46,30 +46,34 @@ export class SeedFinder {
   /** Reports at most `seedsMax` addresses, each as soon as it is known. Resolves when all lookups have ended. */
   async find(listener: SeedListener): Promise<void> {
     const seen = new Set<string>();
-    const lookUpOne = async (text: string): Promise<void> => {
-      const addresses = await this.#once(text, listener, () => lookUp(text, this.#options, listener));
+    const lookUpOne = async (entry: string): Promise<void> => {
+      const addresses = await this.#once(entry, listener, () => lookUp(entry, this.#options, listener));
       const fresh = [...new Set(addresses)].filter((address) => !seen.has(address)).slice(0, seedsMax - seen.size);
       for (const address of fresh) seen.add(address);
       if (fresh.length > 0) listener.found(fresh);
     };
-    const lookUpList = async (text: string): Promise<void> => {
-      const texts = await this.#once(text, listener, () => readList(text, this.#options.resolver));
-      await Promise.all(texts.slice(0, seedsMax).map(lookUpOne));
+    const lookUpList = async (entry: string): Promise<void> => {
+      const entries = await this.#once(entry, listener, () => readList(entry, this.#options.resolver));
+      await Promise.all(entries.slice(0, seedsMax).map(lookUpOne));
     };
     const { source } = this.#options;
     const given = typeof source === 'function' ? await this.#once('', listener, () => callSource(source)) : source;
-    const texts = splitSeeds(given).slice(0, seedsMax);
-    await Promise.all(texts.map((text) => (listPattern.test(text) ? lookUpList(text) : lookUpOne(text))));
+    const entries = splitSeeds(given).slice(0, seedsMax);
+    await Promise.all(entries.map((entry) => (listPattern.test(entry) ? lookUpList(entry) : lookUpOne(entry))));
   }
 
   /** Runs a lookup. Returns an empty list if it fails, or if it is still running from an earlier attempt. */
-  async #once(key: string, listener: SeedListener, look: () => Promise<readonly string[]>): Promise<readonly string[]> {
+  async #once(
+    key: string,
+    listener: SeedListener,
+    resolveEntry: () => Promise<readonly string[]>,
+  ): Promise<readonly string[]> {
     if (this.#running.has(key)) return [];
     this.#running.add(key);
     try {
-      return await look();
-    } catch (fault) {
-      listener.failed(fault);
+      return await resolveEntry();
+    } catch (error) {
+      listener.failed(error);
       return [];
     } finally {
       this.#running.delete(key);
@@ -80,15 +84,15 @@ export class SeedFinder {
 /** Throws `invalid-options` for a string that is not a valid seed. */
 export function checkSeeds(source: SeedSource): void {
   if (typeof source === 'function') return;
-  for (const text of splitSeeds(source)) {
-    if (/^(?:srv|env|file):./.test(text)) continue;
-    if (findAddress(withoutPrefix(text), 1) === undefined) throw notASeed(text);
+  for (const entry of splitSeeds(source)) {
+    if (/^(?:srv|env|file):./.test(entry)) continue;
+    if (findAddress(withoutPrefix(entry), 1) === undefined) throw notASeed(entry);
   }
 }
 
 /** Returns true if the only seed is `own`. A function may return others later. */
 export function hasNoSeeds(source: SeedSource, own: string): boolean {
-  return typeof source !== 'function' && splitSeeds(source).every((text) => text === own);
+  return typeof source !== 'function' && splitSeeds(source).every((entry) => entry === own);
 }
 
 /** Maximum addresses contacted per attempt. Even a service with a thousand containers needs no more. */
@@ -99,8 +103,8 @@ const namePrefix = 'dns:';
 /** A seed that names a list of others. */
 const listPattern = /^(env|file):(.+)$/;
 
-async function readList(text: string, resolver: HostResolver | undefined): Promise<readonly string[]> {
-  const [, kind, name = ''] = listPattern.exec(text) ?? [];
+async function readList(entry: string, resolver: HostResolver | undefined): Promise<readonly string[]> {
+  const [, kind, name = ''] = listPattern.exec(entry) ?? [];
   if (resolver === undefined || (kind !== 'env' && kind !== 'file')) return [];
   // A list may not name further lists.
   return splitSeeds(await resolver.readList(kind, name)).filter((seed) => !listPattern.test(seed));
@@ -109,38 +113,38 @@ async function readList(text: string, resolver: HostResolver | undefined): Promi
 /** Calls the user's seeds function and validates its result. */
 async function callSource(source: () => Promise<unknown>): Promise<readonly string[]> {
   const given = await source();
-  const texts: unknown[] = Array.isArray(given) ? given : [given];
-  if (texts.every((text) => typeof text === 'string')) return texts;
+  const entries: unknown[] = Array.isArray(given) ? given : [given];
+  if (entries.every((entry) => typeof entry === 'string')) return entries;
   throw new ClusterError('invalid-options', 'the seeds function returned something other than strings');
 }
 
-function withoutPrefix(text: string): string {
-  return text.startsWith(namePrefix) ? text.slice(namePrefix.length) : text;
+function withoutPrefix(entry: string): string {
+  return entry.startsWith(namePrefix) ? entry.slice(namePrefix.length) : entry;
 }
 
-function notASeed(text: string): ClusterError {
-  return new ClusterError('invalid-options', `seed ${JSON.stringify(text.slice(0, 120))} is not host:port`);
+function notASeed(entry: string): ClusterError {
+  return new ClusterError('invalid-options', `seed ${JSON.stringify(entry.slice(0, 120))} is not host:port`);
 }
 
 function splitSeeds(source: string | readonly string[]): string[] {
-  const texts = typeof source === 'string' ? [source] : source;
+  const entries = typeof source === 'string' ? [source] : source;
   // A path may contain spaces.
-  const parts = texts.flatMap((text) => (text.startsWith('file:') ? [text] : text.split(/[\s,]+/)));
-  return parts.filter((text) => text !== '');
+  const parts = entries.flatMap((entry) => (entry.startsWith('file:') ? [entry] : entry.split(/[\s,]+/)));
+  return parts.filter((entry) => entry !== '');
 }
 
-async function lookUp(text: string, options: SeedOptions, listener: SeedListener): Promise<readonly string[]> {
+async function lookUp(entry: string, options: SeedOptions, listener: SeedListener): Promise<readonly string[]> {
   const { resolver, defaultPort } = options;
-  if (text.startsWith(servicePrefix)) {
+  if (entry.startsWith(servicePrefix)) {
     if (resolver === undefined) return [];
-    const targets = await resolver.resolveService(text.slice(servicePrefix.length));
+    const targets = await resolver.resolveService(entry.slice(servicePrefix.length));
     // A target whose name does not resolve yet must not hide the others.
     const results = await Promise.allSettled(targets.map((target) => resolveAddress(target, resolver)));
     for (const result of results) if (result.status === 'rejected') listener.failed(result.reason);
     return results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
   }
-  const address = findAddress(withoutPrefix(text), defaultPort);
-  if (address === undefined) throw notASeed(text);
+  const address = findAddress(withoutPrefix(entry), defaultPort);
+  if (address === undefined) throw notASeed(entry);
   return resolver === undefined ? [addressToText(address)] : resolveAddress(address, resolver);
 }
 

@@ -61,11 +61,11 @@ export interface StaticMembershipOptions {
  * Default of `failAfterMs`. Together with detecting a silent link and failing over the data, it stays within 10 s. A
  * lower value would turn a short pause into a failure.
  */
-const usualFailAfterMs = 4500;
+const defaultFailAfterMs = 4500;
 /**
  * Default of `refusedFailAfterMs`. It is short, because a suspect on whose port nothing listens has probably exited.
  */
-const usualRefusedFailAfterMs = 1000;
+const defaultRefusedFailAfterMs = 1000;
 /** Step in which a suspicion is counted down, so that a stall of this process counts as a single step. */
 const stepMs = 250;
 
@@ -111,8 +111,8 @@ export class StaticMembership implements Membership {
       throw new ClusterError('invalid-options', `${address} of ${name} is not host:port`);
     }
     this.#clock = clock;
-    this.#failAfterMs = options.failAfterMs ?? usualFailAfterMs;
-    this.#refusedFailAfterMs = options.refusedFailAfterMs ?? usualRefusedFailAfterMs;
+    this.#failAfterMs = options.failAfterMs ?? defaultFailAfterMs;
+    this.#refusedFailAfterMs = options.refusedFailAfterMs ?? defaultRefusedFailAfterMs;
     this.#random = random.fork('epoch');
     this.keyRing = options.keys === undefined || options.keys.length === 0 ? undefined : new KeyRing(options.keys);
     this.#notifier = new MemberNotifier(clock);
@@ -169,7 +169,7 @@ export class StaticMembership implements Membership {
     const { name, epoch } = evidence.node;
     const member = this.#members.get(name);
     if (this.#stopped || member === undefined || member === this.#self) return;
-    if (evidence.kind === 'heard') this.#hear(member, epoch);
+    if (evidence.kind === 'heard') this.#markAlive(member, epoch);
     // The end of a link to an earlier epoch says nothing about the current one.
     else if (epoch === member.epoch && epoch !== unknownEpoch) this.#suspect(member, evidence.kind);
     this.#notifier.flushLater();
@@ -178,8 +178,8 @@ export class StaticMembership implements Membership {
   /**
    * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
    */
-  markEnded(life: NodeId): void {
-    this.#partition.markEnded(life);
+  markEnded(node: NodeId): void {
+    this.#partition.markEnded(node);
   }
 
   findLastEpoch(name: string): number {
@@ -227,7 +227,7 @@ export class StaticMembership implements Membership {
     this.#failTimers.clear();
   }
 
-  #hear(member: Member, epoch: number): void {
+  #markAlive(member: Member, epoch: number): void {
     if (epoch < member.epoch) return;
     this.#lastEpochs.note(member.name, epoch);
     this.#failTimers.get(member.name)?.cancel();

@@ -130,7 +130,7 @@ export class SwimMembership implements Membership {
   }
 
   /** Calls the listener if this node must stop because another one took its name (`name-taken`). */
-  listenError(listener: (fault: ClusterError) => void): Unlisten {
+  listenError(listener: (error: ClusterError) => void): Unlisten {
     return this.#phases.listenError(listener);
   }
 
@@ -161,8 +161,8 @@ export class SwimMembership implements Membership {
   /**
    * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
    */
-  markEnded(life: NodeId): void {
-    this.#partition.markEnded(life);
+  markEnded(node: NodeId): void {
+    this.#partition.markEnded(node);
   }
 
   findLastEpoch(name: string): number {
@@ -189,7 +189,7 @@ export class SwimMembership implements Membership {
   async leave(timeoutMs: number): Promise<void> {
     if (this.#started !== undefined && !this.#isStopped) {
       this.#seeds.stop();
-      await this.#sayLeft(timeoutMs);
+      await this.#announceLeave(timeoutMs);
     }
     await this.stop();
   }
@@ -216,12 +216,12 @@ export class SwimMembership implements Membership {
     } else {
       this.#swim.contact([], this.#out);
       this.#seeds.start();
-      let fault = await this.#join.wait(joinTimeoutMs);
+      let error = await this.#join.wait(joinTimeoutMs);
       const isAlone = this.#swim.phase !== 'up';
-      if (isAlone && joinRequired) fault ??= joinFailed(this.#options, this.#join.lookUpError);
-      if (fault !== undefined) {
+      if (isAlone && joinRequired) error ??= joinFailed(this.#options, this.#join.lookUpError);
+      if (error !== undefined) {
         await this.stop();
-        throw fault;
+        throw error;
       }
       if (isAlone) this.#beginAlone();
     }
@@ -232,15 +232,15 @@ export class SwimMembership implements Membership {
   #beginAlone(): void {
     const { hasGuessedSeeds, joinTimeoutMs, seeds } = this.#options;
     const { lookUpError } = this.#join;
-    const fault = lookUpError === undefined ? undefined : errorText(lookUpError);
-    const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault };
+    const error = lookUpError === undefined ? undefined : errorText(lookUpError);
+    const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault: error };
     if (hasGuessedSeeds) this.#logger.info('this is the first node', fields);
-    else this.#logger.warn(aloneText, fields);
+    else this.#logger.warn(aloneMessage, fields);
     this.#swim.comeUp(this.#deps.clock.now(), this.#out);
   }
 
   /** Resolves when enough members know that this node leaves, or after `timeoutMs`. */
-  #sayLeft(timeoutMs: number): Promise<boolean> {
+  #announceLeave(timeoutMs: number): Promise<boolean> {
     const { clock } = this.#deps;
     return waitFor(clock, timeoutMs, (done) => {
       this.#phases.listen((phase) => (phase === 'left' ? done() : undefined));
@@ -292,11 +292,11 @@ export class SwimMembership implements Membership {
   #createEffects(): SwimEffects {
     // Projects that share the default ports of one machine use labels to stay apart, so another label is then no
     // mistake.
-    const isKeptApart = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
+    const isIsolatedByLabel = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
     const foreign = new ForeignDatagramLog(
       this.#deps.clock,
       this.#logger,
-      () => !isKeptApart && this.#swim.view.liveCount <= 1,
+      () => !isIsolatedByLabel && this.#swim.view.liveCount <= 1,
     );
     return {
       refused: (from, reason) => foreign.refused(from, reason),
@@ -305,8 +305,8 @@ export class SwimMembership implements Membership {
       },
       exchange: (to, name, bytes) => this.#streams.exchange(to, name, bytes),
       changed: (event) => this.#notifier.add(event),
-      phased: (phase, fault) => {
-        this.#phases.change(phase, fault);
+      phased: (phase, error) => {
+        this.#phases.change(phase, error);
         if (phase === 'refused' || phase === 'left' || phase === 'deposed') {
           this.#join.end(this.#phases.fault ?? new ClusterError('stopped', 'stopped while joining'));
         }
@@ -353,13 +353,13 @@ export class SwimMembership implements Membership {
         this.#loop.arm();
       },
       isMemberAt: (address) => swim.view.isMemberAt(address),
-      lookUpFailed: (fault) => {
-        this.#join.noteLookUpError(fault);
-        this.#logger.info('seeds could not be looked up', { fault: errorText(fault) });
+      lookUpFailed: (error) => {
+        this.#join.noteLookUpError(error);
+        this.#logger.info('seeds could not be looked up', { fault: errorText(error) });
       },
     };
   }
 }
 
-const aloneText =
+const aloneMessage =
   'no seed has answered, so this node starts alone and keeps asking: if it is not the first node, check the addresses, the label and the key';

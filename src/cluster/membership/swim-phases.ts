@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
-import type { SwimFault, SwimPhase } from './machine/swim-effects.js';
+import type { SwimError, SwimPhase } from './machine/swim-effects.js';
 import { toClusterError } from './membership-faults.js';
 
 /**
@@ -14,8 +14,8 @@ export class SwimPhases {
   readonly #logger: Logger;
   readonly #name: string;
   readonly #phases = new Listeners<SwimPhase>();
-  readonly #faults = new Listeners<ClusterError>();
-  #fault: ClusterError | undefined;
+  readonly #errorListeners = new Listeners<ClusterError>();
+  #error: ClusterError | undefined;
 
   /** `name` is this node's name. */
   constructor(clock: Clock, logger: Logger, name: string) {
@@ -26,7 +26,7 @@ export class SwimPhases {
 
   /** Why this node may not join, or not stay. `undefined` if it may. */
   get fault(): ClusterError | undefined {
-    return this.#fault;
+    return this.#error;
   }
 
   listen(listener: (phase: SwimPhase) => void): Unlisten {
@@ -34,20 +34,20 @@ export class SwimPhases {
   }
 
   /** Calls the listener if another node takes this node's name while it runs. */
-  listenError(listener: (fault: ClusterError) => void): Unlisten {
-    return this.#faults.add(listener);
+  listenError(listener: (error: ClusterError) => void): Unlisten {
+    return this.#errorListeners.add(listener);
   }
 
-  change(phase: SwimPhase, why: SwimFault | undefined): void {
-    const fault = why === undefined ? undefined : toClusterError(this.#name, why);
-    if (fault !== undefined) {
-      this.#fault = fault;
+  change(phase: SwimPhase, why: SwimError | undefined): void {
+    const error = why === undefined ? undefined : toClusterError(this.#name, why);
+    if (error !== undefined) {
+      this.#error = error;
       // `start` rejects with this error, or the node logs it and stops.
-      this.#logger.info('membership ended', { phase, fault: fault.message });
+      this.#logger.info('membership ended', { phase, fault: error.message });
     }
     this.#clock.afterTurn(() => {
       this.#phases.tell(phase);
-      if (phase === 'deposed' && fault !== undefined) this.#faults.tell(fault);
+      if (phase === 'deposed' && error !== undefined) this.#errorListeners.tell(error);
     });
   }
 

@@ -14,7 +14,7 @@ export class SwimStreams {
   #unserve: Unlisten | undefined;
   #openCount = 0;
   /** The response captured while `receive` handles a datagram from a stream. */
-  #answer: Uint8Array | undefined;
+  #response: Uint8Array | undefined;
 
   /** `receive` handles a datagram. Whatever it sends to the same address before it returns is the response. */
   constructor(receive: (from: string, bytes: Uint8Array) => void, timeoutMs: number) {
@@ -37,7 +37,7 @@ export class SwimStreams {
   /** Captures the response to a datagram that arrived over a stream. Returns false for any other address. */
   captureResponse(to: string, bytes: Uint8Array): boolean {
     if (to !== streamAddress) return false;
-    this.#answer = bytes.slice();
+    this.#response = bytes.slice();
     return true;
   }
 
@@ -46,23 +46,23 @@ export class SwimStreams {
     if (this.#links === undefined || this.#openCount >= exchangesMax) return;
     this.#openCount += 1;
     const request = { address, name, kind: 'swim', data: bytes.slice(), timeoutMs: this.#timeoutMs } as const;
-    this.#links.exchange(request, (answer) => {
+    this.#links.exchange(request, (response) => {
       this.#openCount -= 1;
-      if (answer !== undefined && this.#links !== undefined) this.#receive(address, answer);
+      if (response !== undefined && this.#links !== undefined) this.#receive(address, response);
     });
   }
 
   #accept({ stream, payload, interaction }: IncomingStream): StreamSink {
-    const answer = interaction === 'response' ? this.#ask(payload.data()) : undefined;
-    if (answer === undefined) stream.fail(streamErrorCodes.rejected, emptyBytes);
-    else stream.nextAndComplete(emptyBytes, answer);
+    const response = interaction === 'response' ? this.#handleRequest(payload.data()) : undefined;
+    if (response === undefined) stream.fail(streamErrorCodes.rejected, emptyBytes);
+    else stream.nextAndComplete(emptyBytes, response);
     return ignoringSink;
   }
 
-  #ask(bytes: Uint8Array): Uint8Array | undefined {
-    this.#answer = undefined;
+  #handleRequest(bytes: Uint8Array): Uint8Array | undefined {
+    this.#response = undefined;
     this.#receive(streamAddress, bytes);
-    return this.#answer;
+    return this.#response;
   }
 }
 

@@ -29,12 +29,12 @@ export class ByteBlock {
   }
 
   /**
-   * Copies `source` from `start` to `end`, and further up to `wanted` as far as the block has space. Returns the offset
+   * Copies `source` from `start` to `end`, and further up to `readAheadEnd` as far as the block has space. Returns the offset
    * of the copy in the block.
    */
-  add(source: Uint8Array, start: number, end: number, wanted: number): number {
+  add(source: Uint8Array, start: number, end: number, readAheadEnd: number): number {
     const at = this.reserve(end - start);
-    const copiedEnd = Math.min(wanted, start + blockBytes - at);
+    const copiedEnd = Math.min(readAheadEnd, start + blockBytes - at);
     // Constructing a view takes 30 ns, which is faster than `subarray`.
     this.#bytes.set(new Uint8Array(source.buffer, source.byteOffset + start, copiedEnd - start), at);
     this.used = at + copiedEnd - start;

@@ -213,9 +213,9 @@ export class CallScope {
   #hasTraceSdk(): boolean {
     const { reading } = this.#turn;
     if (reading !== 0 && reading === this.#untracedReading) return false;
-    const isThere = traceGlobal in globalThis;
-    this.#untracedReading = isThere ? 0 : reading;
-    return isThere;
+    const hasSdk = traceGlobal in globalThis;
+    this.#untracedReading = hasSdk ? 0 : reading;
+    return hasSdk;
   }
 
   #enter(call: CallContext, work: Handler, input: unknown): unknown {
@@ -223,7 +223,7 @@ export class CallScope {
     const outer = this.#running;
     this.#running = call;
     try {
-      if (!this.#isWatched || this.#savesStorage(call)) return work(input, call);
+      if (!this.#isWatched || this.#avoidsStorage(call)) return work(input, call);
       this.#useStorage();
       return storage.run({ scope: this, call }, work, input, call);
     } finally {
@@ -236,7 +236,7 @@ export class CallScope {
     this.#usesStorage = true;
   }
 
-  #savesStorage({ service }: CallContext): boolean {
+  #avoidsStorage({ service }: CallContext): boolean {
     return !this.#usesStorage && this.#isLazy && isSystemService(service);
   }
 }

@@ -1,10 +1,10 @@
 import { ClusterError } from '../../base/errors.js';
-import { checkObject, findTextsFault, withoutUndefined } from '../../base/option-checks.js';
+import { checkObject, findStringMapError, withoutUndefined } from '../../base/option-checks.js';
 import { utf8Length } from '../../base/text.js';
-import { isOfOtherCluster } from '../access/system-names.js';
+import { isFromOtherCluster } from '../access/system-names.js';
 import type { ContextOptions } from './context-types.js';
 
-export type Texts = Readonly<Record<string, string>>;
+export type StringMap = Readonly<Record<string, string>>;
 
 /**
  * The header that carries a context's `meta` as JSON. Every entry point strips the `scalebus-*` headers of clients and
@@ -12,7 +12,7 @@ export type Texts = Readonly<Record<string, string>>;
  */
 export const metaHeader = 'scalebus-context';
 
-export const noTexts: Texts = Object.freeze({});
+export const emptyStringMap: StringMap = Object.freeze({});
 
 /** Maximum size of `meta` as JSON: a quarter of the limit for all headers. */
 const metaBytesMax = 2048;
@@ -21,34 +21,34 @@ const metaBytesMax = 2048;
  * Reads `meta` from received headers. It is ignored if malformed, and also if the `via` header is present, because a
  * hub node of an earlier release lets an edge set it.
  */
-export function readMeta(headers: Texts): Texts {
+export function readMeta(headers: StringMap): StringMap {
   const text = headers[metaHeader];
-  if (text === undefined || isOfOtherCluster({ headers })) return noTexts;
+  if (text === undefined || isFromOtherCluster({ headers })) return emptyStringMap;
   try {
-    return toTexts(JSON.parse(text));
+    return toStringMap(JSON.parse(text));
   } catch {
     // A program of an earlier release can put anything there.
-    return noTexts;
+    return emptyStringMap;
   }
 }
 
 /** Freezes and returns the value if it is an object of strings. Otherwise returns an empty one. */
-export function toTexts(value: unknown): Texts {
-  return isTexts(value) ? Object.freeze(value) : noTexts;
+export function toStringMap(value: unknown): StringMap {
+  return isStringMap(value) ? Object.freeze(value) : emptyStringMap;
 }
 
-function isTexts(value: unknown): value is Texts {
+function isStringMap(value: unknown): value is StringMap {
   return isObject(value) && Object.values(value).every((text) => typeof text === 'string');
 }
 
 /** Merges `added` into `outer`; an `undefined` value removes its key. Throws `invalid-options` or `too-large`. */
-export function mergeMeta(outer: Texts, added: NonNullable<ContextOptions['meta']>): Texts {
+export function mergeMeta(outer: StringMap, added: NonNullable<ContextOptions['meta']>): StringMap {
   checkObject('meta', 'give an object of strings', added);
   const meta = withoutUndefined({ ...outer, ...added });
-  const fault = findTextsFault('meta', meta);
-  if (fault !== undefined) throw fault;
+  const error = findStringMapError('meta', meta);
+  if (error !== undefined) throw error;
   const bytes = utf8Length(JSON.stringify(meta));
-  if (bytes <= metaBytesMax) return toTexts(meta);
+  if (bytes <= metaBytesMax) return toStringMap(meta);
   throw new ClusterError('too-large', `meta takes ${bytes} bytes; at most ${metaBytesMax} are allowed`);
 }
 
@@ -56,7 +56,7 @@ export function mergeMeta(outer: Texts, added: NonNullable<ContextOptions['meta'
  * Sets the `meta` header, or removes it if `meta` is empty. An existing header is never preserved, so that a program
  * which forwards the headers of an HTTP request does not let its client choose the `meta`.
  */
-export function withMeta(headers: Texts | undefined, meta: Texts): Texts | undefined {
+export function withMeta(headers: StringMap | undefined, meta: StringMap): StringMap | undefined {
   if (Object.keys(meta).length > 0) return { ...headers, [metaHeader]: JSON.stringify(meta) };
   if (headers?.[metaHeader] === undefined) return headers;
   const { [metaHeader]: _given, ...others } = headers;
@@ -64,16 +64,16 @@ export function withMeta(headers: Texts | undefined, meta: Texts): Texts | undef
 }
 
 /** Removes the `meta` header, on a node without context propagation. Malformed options are returned unchanged. */
-export function withoutMeta<Options extends { readonly headers?: Texts | undefined }>(options: Options): Options {
-  if (!areSound(options) || options.headers?.[metaHeader] === undefined) return options;
-  return { ...options, headers: withMeta(options.headers, noTexts) };
+export function withoutMeta<Options extends { readonly headers?: StringMap | undefined }>(options: Options): Options {
+  if (!areWellFormed(options) || options.headers?.[metaHeader] === undefined) return options;
+  return { ...options, headers: withMeta(options.headers, emptyStringMap) };
 }
 
 /**
  * False if the options or their headers are not objects. Callers leave such options unchanged, so that validation still
  * rejects them.
  */
-export function areSound(options: { readonly headers?: Texts | undefined }): boolean {
+export function areWellFormed(options: { readonly headers?: StringMap | undefined }): boolean {
   return isObject(options) && (options.headers === undefined || isObject(options.headers));
 }
 

@@ -44,7 +44,7 @@ export interface ContextOptions {
 export type Middleware = (context: HandlerContext, next: (options?: ContextOptions) => unknown) => unknown;
 
 /** The return type of a callback that is wrapped by `keep`. */
-export type Kept<Result> = Result extends Observable<infer Item> | AsyncIterable<infer Item>
+export type KeepResult<Result> = Result extends Observable<infer Item> | AsyncIterable<infer Item>
   ? Observable<Item>
   : Result;
 
@@ -59,5 +59,5 @@ export interface Contexts {
    * Observable or async iterable that it returns is read in that context too. The wrapper throws `invalid-value` for anything but an event
    * of this node's `observe`.
    */
-  keep<Event, Result>(this: void, work: (event: Event) => Result): (event: Event) => Kept<Result>;
+  keep<Event, Result>(this: void, work: (event: Event) => Result): (event: Event) => KeepResult<Result>;
 }

@@ -181,7 +181,7 @@ export function defineService<Methods extends ContractMethods>(
   name: string,
   parts: ContractParts<Methods>,
 ): ServiceContract<Methods> {
-  checkWordOf('the name of a service', name);
+  checkRpcName('the name of a service', name);
   checkOptionNames(parts, partNames, `service ${name}`);
   const { version, methods } = parts;
   if (typeof version !== 'string' || !/^\d+\.\d+\.\d+/.test(version)) {
@@ -193,16 +193,16 @@ export function defineService<Methods extends ContractMethods>(
 }
 
 /** Throws `invalid-options` unless a value may be the name of a service, a method or an instance. */
-export function checkWordOf(what: string, word: unknown): void {
-  if (typeof word === 'string' && isServiceWord(word)) return;
+export function checkRpcName(what: string, word: unknown): void {
+  if (typeof word === 'string' && isRpcName(word)) return;
   throw optionError(what, 'give 1 to 128 letters, digits, ".", "_" or "-"', word);
 }
 
 function checkMethod(name: string, definition: unknown): void {
-  checkWordOf('the name of a method', name);
-  const isMade =
+  checkRpcName('the name of a method', name);
+  const isDefinition =
     typeof definition === 'object' && definition !== null && 'kind' in definition && 'options' in definition;
-  if (!isMade) {
+  if (!isDefinition) {
     throw optionError(`method ${name}`, 'give what call(), stream(), channel() or oneWay() returns', definition);
   }
 }
@@ -210,7 +210,7 @@ function checkMethod(name: string, definition: unknown): void {
 const partNames: ReadonlySet<string> = new Set<keyof ContractParts<ContractMethods>>(['version', 'methods']);
 
 /** Returns true if a string is a valid name for a service, a method or an instance. */
-export function isServiceWord(word: string): boolean {
+export function isRpcName(word: string): boolean {
   return word.length <= serviceNameBytesMax && /^[A-Za-z0-9_][A-Za-z0-9._-]*$/.test(word);
 }
 
@@ -227,37 +227,37 @@ export interface ContractMismatch {
 }
 
 /** Compares an instance with the contract of a caller. An instance may have more methods than the caller knows. */
-export function findMismatch(wanted: ServiceDescription, offered: ServiceDescription): ContractMismatch | undefined {
-  if (wanted.hash === offered.hash) return undefined;
-  const why = findVersionFault(wanted, offered);
+export function findMismatch(expected: ServiceDescription, offered: ServiceDescription): ContractMismatch | undefined {
+  if (expected.hash === offered.hash) return undefined;
+  const why = findVersionError(expected, offered);
   if (why !== undefined) return { why, isComplete: true };
-  const names = Object.keys(wanted.methods);
-  const faults = names.flatMap((name) => findMethodFault(wanted, offered, name) ?? []);
-  if (faults.length === 0) return undefined;
-  return { why: faults.join('; '), isComplete: faults.length === names.length };
+  const names = Object.keys(expected.methods);
+  const errors = names.flatMap((name) => findMethodError(expected, offered, name) ?? []);
+  if (errors.length === 0) return undefined;
+  return { why: errors.join('; '), isComplete: errors.length === names.length };
 }
 
 /** Returns why a caller cannot use one method of an instance, or `undefined` when it can. */
 export function findIncompatibility(
-  wanted: ServiceDescription,
+  expected: ServiceDescription,
   offered: ServiceDescription,
   method: string,
 ): string | undefined {
-  if (wanted.hash === offered.hash) return undefined;
-  return findVersionFault(wanted, offered) ?? findMethodFault(wanted, offered, method);
+  if (expected.hash === offered.hash) return undefined;
+  return findVersionError(expected, offered) ?? findMethodError(expected, offered, method);
 }
 
-function findVersionFault({ version }: ServiceDescription, offered: ServiceDescription): string | undefined {
+function findVersionError({ version }: ServiceDescription, offered: ServiceDescription): string | undefined {
   if (majorOf(version) === majorOf(offered.version)) return undefined;
   return `version ${offered.version} is served, ${version} is wanted`;
 }
 
-function findMethodFault(
-  wanted: ServiceDescription,
+function findMethodError(
+  expected: ServiceDescription,
   { methods, version }: ServiceDescription,
   name: string,
 ): string | undefined {
-  const method = wanted.methods[name];
+  const method = expected.methods[name];
   const other = methods[name];
   if (method === undefined) return undefined;
   if (other === undefined) return `method ${name} is not served by version ${version}`;

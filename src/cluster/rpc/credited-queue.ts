@@ -62,7 +62,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     const result: IteratorYieldResult<T> = { done: false, value: item };
     if (reader === undefined) return this.#items.push(result);
     this.#lastTaken = item;
-    this.#give(1);
+    this.#returnCredit(1);
     reader.resolve(result);
     return true;
   }
@@ -93,7 +93,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     const queued = this.#items.shift();
     if (queued !== undefined) {
       this.#lastTaken = queued.value;
-      if (!this.#ended) this.#give(1);
+      if (!this.#ended) this.#returnCredit(1);
       return Promise.resolve(queued);
     }
     // Release the last item: the reader is done with it, and may now wait for days.
@@ -117,7 +117,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   }
 
   #pass(item: T, take: (item: T) => void): void {
-    this.#give(1);
+    this.#returnCredit(1);
     try {
       take(item);
     } catch (error) {
@@ -126,7 +126,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     }
   }
 
-  #give(count: number): void {
+  #returnCredit(count: number): void {
     this.onTaken?.();
     this.#taken += count;
     if (this.#taken * 2 < this.#window) return;

@@ -2,7 +2,7 @@ import { detailsMax } from '../../base/error-body.js';
 import { ClusterError, type ErrorCode, readField } from '../../base/errors.js';
 import { checkOptionNames, optionError } from '../../base/option-checks.js';
 import { decodeWith, type TypedSchema } from '../bus/schema.js';
-import { checkWordOf, type ErrorDescription } from './contract.js';
+import { checkRpcName, type ErrorDescription } from './contract.js';
 
 const codes = { 400: 'invalid-value', 403: 'unauthorized', 404: 'not-found', 409: 'conflict' } as const;
 
@@ -43,7 +43,7 @@ export function defineError<Data = void, Given = Data>(
   code: string,
   options: ErrorOptions<Data, Given> = {},
 ): ErrorDefinition<Data, Given> {
-  checkWordOf('the code of an error', code);
+  checkRpcName('the code of an error', code);
   checkOptionNames(options, new Set(['schema', 'status', 'description']), `error ${code}`);
   const { schema, status = 409, description } = options;
   const general: ErrorCode | undefined = typeof status === 'number' ? codes[status] : undefined;
@@ -73,7 +73,7 @@ export function defineError<Data = void, Given = Data>(
 function checkDetails(code: string, details: object): void {
   let cause: unknown;
   try {
-    if (JSON.stringify(details, keepJson).length <= detailsMax) return;
+    if (JSON.stringify(details, rejectNonJson).length <= detailsMax) return;
   } catch (error) {
     cause = error;
   }
@@ -81,7 +81,7 @@ function checkDetails(code: string, details: object): void {
   throw new ClusterError('invalid-value', text, { cause });
 }
 
-function keepJson(this: object, key: string, value: unknown): unknown {
+function rejectNonJson(this: object, key: string, value: unknown): unknown {
   // `value` differs from the original property if that has a `toJSON` method, as a date does.
   const given: unknown = Reflect.get(this, key);
   const isJson = Number.isFinite(value) || jsonTags.has(Object.prototype.toString.call(value).slice(8, -1));

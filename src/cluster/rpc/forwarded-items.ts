@@ -21,17 +21,17 @@ export class ForwardedItems<Item, Result> implements AsyncIterableIterator<Resul
   async next(): Promise<IteratorResult<Result, undefined>> {
     try {
       const result = await this.#items.next();
-      return result.done === true ? over : { done: false, value: this.#options.map(result.value) };
+      return result.done === true ? doneResult : { done: false, value: this.#options.map(result.value) };
     } catch (error) {
-      if (this.#options.isEnd?.() === true) return over;
+      if (this.#options.isEnd?.() === true) return doneResult;
       throw error;
     }
   }
 
   async return(): Promise<IteratorResult<Result, undefined>> {
     await this.#items.return?.();
-    return over;
+    return doneResult;
   }
 }
 
-const over = { done: true, value: undefined } as const;
+const doneResult = { done: true, value: undefined } as const;

@@ -35,14 +35,15 @@ const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
  * `isOperand` means that the result is passed to an operator, so even a plain observer may lead to a queue.
  */
 export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContexts, isOperand = false): Observable<T> {
-  const blind = new Observable<T>((subscriber) => source.subscribe(emitIn(subscriber, contexts.leave)));
-  const plain = isOperand ? blind : source;
+  const contextless = new Observable<T>((subscriber) => source.subscribe(emitIn(subscriber, contexts.leave)));
+  const plain = isOperand ? contextless : source;
   const guarded = new Observable<T>();
   sources.set(guarded, source);
   return Object.assign(guarded, {
     // A Subject, or the subscriber of a function such as `merge`, leads to unguarded operators, so it gets the empty
     // context.
-    subscribe: (...input: [Partial<Observer<T>>?]) => (isSubscriber(input[0]) ? blind : plain).subscribe(...input),
+    subscribe: (...input: [Partial<Observer<T>>?]) =>
+      (isSubscriber(input[0]) ? contextless : plain).subscribe(...input),
     forEach: (next: (value: T) => void) => plain.forEach(next),
     lift(this: Observable<unknown>, operator: Operator): Observable<unknown> {
       // `multicast` copies this method to another Observable, and `refCount` needs exactly that one as its source.
@@ -112,7 +113,7 @@ class OperatorWatch {
    * Context for inner subscriptions that no value has caused. During `start` it is the subscriber's, in which
    * `mergeWith` must subscribe to its other sources. Afterwards it is the empty context.
    */
-  #enterUnowned = captureEntry();
+  #enterUncaused = captureEntry();
   /**
    * True once the operator may be holding a value of another request: one that caused no output, or one from a second
    * source.
@@ -146,7 +147,7 @@ class OperatorWatch {
       add(teardown);
     };
     this.#roles.set(output, 'source');
-    const enterSubscriber = this.#enterUnowned;
+    const enterSubscriber = this.#enterUncaused;
     const input = new Observable((subscriber) => {
       // Only `groupBy` sets this field. Detecting it by its first group would be too late, because it is then already
       // handling a value.
@@ -165,7 +166,7 @@ class OperatorWatch {
       enterSubscriber(() => source.subscribe(gate));
     });
     add(operator.call(output, input));
-    this.#enterUnowned = this.#leave;
+    this.#enterUncaused = this.#leave;
   }
 
   #receive(subscriber: Subscriber<unknown>, value: unknown, enter: EnterContext): void {
@@ -199,9 +200,9 @@ class OperatorWatch {
     const owner = this.#cause;
     if (owner !== undefined) owner.isAnswered = true;
     // Skip subscriptions made during `start`: they may lead to the source, whose values have their own contexts.
-    if (owner !== undefined || this.#enterUnowned === this.#leave) guardUpstream(inner, this.#stage.contexts);
+    if (owner !== undefined || this.#enterUncaused === this.#leave) guardUpstream(inner, this.#stage.contexts);
     const findEntry = (): EnterContext => {
-      if (owner === undefined) return this.#enterUnowned;
+      if (owner === undefined) return this.#enterUncaused;
       return this.#mayHold ? this.#leave : owner.enter;
     };
     const next = inner.next.bind(inner);

@@ -27,10 +27,10 @@ export interface KeyedCall {
 }
 
 /** Returns the stored response of a call, or runs its handler and stores the response. */
-export type AnswerStore = (call: KeyedCall) => Promise<unknown>;
+export type ResponseStore = (call: KeyedCall) => Promise<unknown>;
 
 /**
- * The error with which a node without an `AnswerStore` rejects a keyed call. The caller then tries another instance.
+ * The error with which a node without an `ResponseStore` rejects a keyed call. The caller then tries another instance.
  */
 export function refuseKey(): ClusterError {
   const remedy = 'give the cluster a registry, and serve it with a node of scalebus, not of scalebus/core';

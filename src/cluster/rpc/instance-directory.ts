@@ -18,14 +18,14 @@ export class InstanceDirectory {
   readonly #unlisten: Unlisten;
   /** Incremented whenever an instance is added or removed, before the listeners are notified. */
   changeCount = 0;
-  readonly #malformed: () => void;
+  readonly #onMalformed: () => void;
 
   /** `malformed` is called for each entry of another node that cannot be read. */
   constructor(self: NodeId, table: SharedTable, malformed: () => void) {
     // Copied, because the epoch of `self` may change, and the keys of this node's instances must not.
     this.#self = { name: self.name, epoch: self.epoch };
     this.#table = table;
-    this.#malformed = malformed;
+    this.#onMalformed = malformed;
     this.#unlisten = table.listen((change) => this.#changed(change));
     for (const node of table.nodes()) {
       for (const [key, value] of table.rowsOf(node)) this.#set(node, key, value);
@@ -59,7 +59,7 @@ export class InstanceDirectory {
   remove(registration: Registration): void {
     const { contract, id } = registration;
     this.#table.remove(instanceKey(contract.name, id));
-    this.#take(contract.name, instanceKeyOf(this.#self, id));
+    this.#removeInstance(contract.name, instanceKeyOf(this.#self, id));
   }
 
   /** Calls `done` once, when all peers have the current entries of this node. */
@@ -78,14 +78,14 @@ export class InstanceDirectory {
         return;
       case 'removed': {
         const [service = '', id = ''] = change.key.split('/');
-        this.#take(service, instanceKeyOf(change.node, id));
+        this.#removeInstance(service, instanceKeyOf(change.node, id));
         return;
       }
       case 'gone':
         for (const [service, instances] of this.#services) {
           for (const [key, instance] of instances) {
-            const isOf = instance.node === change.node.name && instance.epoch === change.node.epoch;
-            if (isOf) this.#take(service, key);
+            const isOfNode = instance.node === change.node.name && instance.epoch === change.node.epoch;
+            if (isOfNode) this.#removeInstance(service, key);
           }
         }
     }
@@ -93,21 +93,21 @@ export class InstanceDirectory {
 
   #set(node: NodeId, key: string, value: Uint8Array): void {
     const instance = readInstance(node, key, value);
-    if (instance === undefined) this.#malformed();
+    if (instance === undefined) this.#onMalformed();
     else this.#put(instance);
   }
 
   #put(instance: ServiceInstance): void {
     const { name } = instance.service;
     const key = instanceKeyOf({ name: instance.node, epoch: instance.epoch }, instance.id);
-    this.#take(name, key);
+    this.#removeInstance(name, key);
     const instances = this.#services.get(name) ?? new Map<string, ServiceInstance>();
     this.#services.set(name, instances.set(key, instance));
     this.changeCount += 1;
     this.#listeners.tell({ kind: 'added', instance });
   }
 
-  #take(service: string, key: string): void {
+  #removeInstance(service: string, key: string): void {
     const instances = this.#services.get(service);
     const instance = instances?.get(key);
     if (instances === undefined || instance === undefined) return;

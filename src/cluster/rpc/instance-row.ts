@@ -1,7 +1,7 @@
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { NodeId } from '../../base/ids.js';
 import type { MethodDescription, MethodKind, ServiceDescription, ServiceInstance } from './api.js';
-import { isServiceWord } from './contract.js';
+import { isRpcName } from './contract.js';
 import type { Registration } from './serving/registration.js';
 
 /**
@@ -34,7 +34,7 @@ export function writeInstance(registration: Pick<Registration, 'contract' | 'tag
 export function readInstance(node: NodeId, key: string, value: Uint8Array): ServiceInstance | undefined {
   const [name = '', id = ''] = key.split('/');
   const row = parse(value);
-  if (row === undefined || !isServiceWord(name) || !isServiceWord(id)) return undefined;
+  if (row === undefined || !isRpcName(name) || !isRpcName(id)) return undefined;
   const { v: version, h: hash } = row;
   if (typeof version !== 'string' || version.length > 64 || typeof hash !== 'number') return undefined;
   const methods = readMethods(row['m']);
@@ -70,7 +70,7 @@ function readMethods(value: unknown): Readonly<Record<string, MethodDescription>
     const [kindNumber, idempotent, raw]: readonly unknown[] = Array.isArray(parts) ? parts : [];
     const kind = kinds[Number(kindNumber)];
     // Skip a kind that only later releases have. Contracts of this release cannot have such a method.
-    if (kind === undefined || !isServiceWord(name)) continue;
+    if (kind === undefined || !isRpcName(name)) continue;
     methods[name] = { kind, idempotent: idempotent === 1, raw: raw === 1 };
   }
   return methods;
@@ -78,8 +78,10 @@ function readMethods(value: unknown): Readonly<Record<string, MethodDescription>
 
 function readTags(value: unknown): Readonly<Record<string, string>> {
   if (!isRecord(value)) return {};
-  const texts = Object.entries(value).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
-  return Object.fromEntries(texts.slice(0, tagsMax));
+  const stringEntries = Object.entries(value).filter(
+    (entry): entry is [string, string] => typeof entry[1] === 'string',
+  );
+  return Object.fromEntries(stringEntries.slice(0, tagsMax));
 }
 
 function parse(value: Uint8Array): Readonly<Record<string, unknown>> | undefined {

@@ -63,9 +63,9 @@ export class LinkValues {
     const encoder = (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set());
     const heapBytesMax =
       link.peer.account === undefined ? undefined : shareOfHeap('decodedValue', this.#readHeapLimit?.() ?? 0);
-    const made = new LinkCodec(link, lane, encoder, heapBytesMax);
-    this.#byLink.set(link, made);
-    return made;
+    const codec = new LinkCodec(link, lane, encoder, heapBytesMax);
+    this.#byLink.set(link, codec);
+    return codec;
   }
 }
 
@@ -181,9 +181,9 @@ export class LinkCodec implements Codec, StreamSink {
     this.#offered = 0;
   }
 
-  onFail(fault: StreamFault): void {
+  onFail(error: StreamFault): void {
     this.#offered = 0;
-    const isRefused = fault.kind === 'remote' && fault.code === streamErrorCodes.invalid;
+    const isRefused = error.kind === 'remote' && error.code === streamErrorCodes.invalid;
     this.#failures = isRefused ? failuresMax : this.#failures + 1;
   }
 
@@ -241,7 +241,7 @@ const failuresMax = 8;
 const definitionsHeadBytes = 2;
 
 /** Returns true if another node's request carries definitions rather than a call. */
-export function bringsDefinitions(payload: PayloadView): boolean {
+export function isDefinitionsRequest(payload: PayloadView): boolean {
   return (
     payload.metadataLength === definitionsHeadBytes && payload.bytes[payload.metadataStart + 1] === flagDefinitions
   );

@@ -8,8 +8,15 @@ import { type AsyncContext, captureContext } from '../../io/nodejs/async-context
 import { isSystemService } from '../access/system-names.js';
 import type { CallScope, ScopedCall } from './call-scope.js';
 import { isAbortSignal } from './calling/call-options.js';
-import { areSound, mergeMeta, noTexts, readMeta, type Texts, withMeta } from './context-meta.js';
-import type { ContextOptions, Contexts, HandlerContext, Kept, Middleware, RequestContext } from './context-types.js';
+import { areWellFormed, mergeMeta, emptyStringMap, readMeta, type StringMap, withMeta } from './context-meta.js';
+import type {
+  ContextOptions,
+  Contexts,
+  HandlerContext,
+  KeepResult,
+  Middleware,
+  RequestContext,
+} from './context-types.js';
 import { ObservedContexts } from './observed-contexts.js';
 import { OpenContext, type WorkLimit } from './open-context.js';
 import type { ClientInterceptor, ServerInterceptor } from './service-types.js';
@@ -60,7 +67,7 @@ export class NodeContexts implements Contexts {
     return this.#scope.runIn(this.#derive(this.#scope.context, options), work);
   }
 
-  keep<Event, Result>(work: (event: Event) => Result): (event: Event) => Kept<Result>;
+  keep<Event, Result>(work: (event: Event) => Result): (event: Event) => KeepResult<Result>;
   keep(work: (event: unknown) => unknown): (event: unknown) => unknown {
     checkFunction('the work', work);
     return (event) => this.observed.restore(event, () => work(event));
@@ -72,7 +79,7 @@ export class NodeContexts implements Contexts {
    */
   handle(run: HandlerRun, handler: () => unknown): unknown {
     const { headers, limit, reader } = run;
-    const context = new OpenContext(run.isForeign === true ? noTexts : readMeta(headers), limit ? [limit] : []);
+    const context = new OpenContext(run.isForeign === true ? emptyStringMap : readMeta(headers), limit ? [limit] : []);
     const work = (): unknown => {
       if (reader !== undefined) reader.handlerContext = captureContext();
       return handler();
@@ -104,29 +111,29 @@ export class NodeContexts implements Contexts {
    * one tenant the response for another.
    */
   readonly showMeta: ClientInterceptor = (call, next) => {
-    if (isSystemService(call.service) || !areSound(call.options)) return next(call);
+    if (isSystemService(call.service) || !areWellFormed(call.options)) return next(call);
     return next({ ...call, options: this.addMeta(call.options) });
   };
 
   /** The options with the current `meta` in their headers. */
-  addMeta<Options extends { readonly headers?: Texts | undefined }>(options: Options): Options {
-    const headers = withMeta(options.headers, this.current()?.meta ?? noTexts);
+  addMeta<Options extends { readonly headers?: StringMap | undefined }>(options: Options): Options {
+    const headers = withMeta(options.headers, this.current()?.meta ?? emptyStringMap);
     return headers === options.headers ? options : { ...options, headers };
   }
 
   /** Like `addMeta`, and with the trace of OpenTelemetry if there is space for it. */
-  addHeaders<Options extends { readonly headers?: Texts | undefined }>(given: Options): Options {
-    if (!areSound(given)) return given;
+  addHeaders<Options extends { readonly headers?: StringMap | undefined }>(given: Options): Options {
+    if (!areWellFormed(given)) return given;
     const options = this.addMeta(given);
     const headers = this.#scope.inject(options.headers);
-    return headers === options.headers || !isSmall(headers ?? noTexts) ? options : { ...options, headers };
+    return headers === options.headers || !isSmall(headers ?? emptyStringMap) ? options : { ...options, headers };
   }
 
   /**
    * The context headers for an operation that has no `headers` option. `undefined` if there is nothing to propagate.
    */
-  findHeaders(): Texts | undefined {
-    return this.addHeaders<{ readonly headers?: Texts }>({}).headers;
+  findHeaders(): StringMap | undefined {
+    return this.addHeaders<{ readonly headers?: StringMap }>({}).headers;
   }
 
   /** Combines `own` with the signal of the current context, for work that the running code waits for. */
@@ -135,9 +142,9 @@ export class NodeContexts implements Contexts {
   }
 
   /** Caps a timeout at the time that the current context has left. */
-  limitMs(askedMs: number): number {
+  limitMs(requestedMs: number): number {
     const leftMs = this.#scope.context?.remainingMs() ?? Infinity;
-    return leftMs < askedMs ? leftMs : askedMs;
+    return leftMs < requestedMs ? leftMs : requestedMs;
   }
 
   #enter(index: number, run: HandlerRun, context: OpenContext, work: () => unknown): unknown {
@@ -154,7 +161,7 @@ export class NodeContexts implements Contexts {
 
   #derive(outer: OpenContext | undefined, options: ContextOptions): OpenContext {
     checkOptionNames(options, optionNames, 'a context');
-    const { meta = noTexts, signal, timeoutMs, detached = false } = options;
+    const { meta = emptyStringMap, signal, timeoutMs, detached = false } = options;
     checkFlag('detached', detached);
     if (timeoutMs !== undefined) checkNumber('timeoutMs', timeoutMs, 0, waitMaxMs);
     if (signal !== undefined && !isAbortSignal(signal)) throw optionError('signal', 'give an AbortSignal', signal);
@@ -162,7 +169,7 @@ export class NodeContexts implements Contexts {
     const own: WorkLimit = { signal, remainingMs: () => Math.max(0, deadlineAt - this.#clock.now()) };
     const limits = detached || outer === undefined ? [] : outer.limits;
     const isLimited = signal !== undefined || timeoutMs !== undefined;
-    const merged = mergeMeta(outer?.meta ?? noTexts, meta);
+    const merged = mergeMeta(outer?.meta ?? emptyStringMap, meta);
     return new OpenContext(merged, isLimited ? [...limits, own] : limits, outer, detached);
   }
 }
@@ -200,7 +207,7 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
 }
 
 /** True if the headers leave room for those that rules and edges add. */
-function isSmall(headers: Texts): boolean {
+function isSmall(headers: StringMap): boolean {
   const entries = Object.entries(headers);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024;
 }

@@ -35,7 +35,7 @@ import {
 } from './contract.js';
 import type { Middleware } from './context-types.js';
 import { NodeContexts } from './node-contexts.js';
-import type { AnswerStore } from './idempotency-key.js';
+import type { ResponseStore } from './idempotency-key.js';
 import { InstanceDirectory } from './instance-directory.js';
 import { instanceKey } from './instance-row.js';
 import { LinkValues } from './link-values.js';
@@ -327,8 +327,8 @@ export class NodeRpc implements RpcManager, Startable {
     return this.#clients.incompatible.add(listener);
   }
 
-  keepAnswers(answerStore: AnswerStore): void {
-    this.#serving.responseStore = answerStore;
+  keepAnswers(responseStore: ResponseStore): void {
+    this.#serving.responseStore = responseStore;
   }
 
   current(): CallContext | undefined {

@@ -7,13 +7,13 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { captureContext, runOutside } from '../../io/nodejs/async-context.js';
 import type { CallScope } from './call-scope.js';
-import { noTexts, type Texts } from './context-meta.js';
+import { emptyStringMap, type StringMap } from './context-meta.js';
 import { captureEntry, emitIn, type EnterContext } from './emit-in.js';
 import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.js';
 import { OpenContext } from './open-context.js';
 
 interface Observed {
-  readonly meta: Texts;
+  readonly meta: StringMap;
   readonly enter: EnterContext;
   readonly contexts: PipelineContexts;
 }
@@ -45,7 +45,7 @@ export class ObservedContexts {
 
   /** Guards the pipeline behind `events`, which emits each event in its handler context. See `guardPipeline`. */
   guard<Event extends object>(events: Observable<Event>): Observable<Event> {
-    const empty = new OpenContext(noTexts, []);
+    const empty = new OpenContext(emptyStringMap, []);
     this.#roots.add(empty);
     const outside = runOutside(() => this.#scope.runIn(empty, captureContext));
     // Run in a fresh copy of the async context, so that an `enterWith` does not affect the next value.
@@ -106,12 +106,12 @@ export class ObservedContexts {
     const isNested = root !== undefined && this.#roots.has(root);
     const ofSubscriber = isNested || this.#hasMeta ? this.#meta : undefined;
     if (this.#hasMeta) this.#lost.add(empty);
-    const fits = (meta: Texts | undefined): boolean => meta === undefined || isDeepStrictEqual(meta, this.#meta);
+    const fits = (meta: StringMap | undefined): boolean => meta === undefined || isDeepStrictEqual(meta, this.#meta);
     return (value) => fits(ofSubscriber) && fits(this.#find(value)?.meta);
   }
 
-  get #meta(): Texts {
-    return this.#scope.context?.meta ?? noTexts;
+  get #meta(): StringMap {
+    return this.#scope.context?.meta ?? emptyStringMap;
   }
 
   get #hasMeta(): boolean {

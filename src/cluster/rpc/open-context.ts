@@ -1,4 +1,4 @@
-import type { Texts } from './context-meta.js';
+import type { StringMap } from './context-meta.js';
 import type { RequestContext } from './context-types.js';
 
 /** The deadline and the cancellation of some work. */
@@ -14,7 +14,7 @@ export interface WorkLimit {
 
 /** The implementation of `RequestContext` that is stored in the AsyncLocalStorage. */
 export class OpenContext implements RequestContext {
-  readonly meta: Texts;
+  readonly meta: StringMap;
   readonly limits: readonly WorkLimit[];
   /** The outermost context. All contexts within one run of a handler share it. */
   readonly root: OpenContext;
@@ -22,7 +22,7 @@ export class OpenContext implements RequestContext {
   readonly detachedAt: OpenContext | undefined;
   #signal: AbortSignal | undefined;
 
-  constructor(meta: Texts, limits: readonly WorkLimit[], outer?: OpenContext, isDetached = false) {
+  constructor(meta: StringMap, limits: readonly WorkLimit[], outer?: OpenContext, isDetached = false) {
     this.meta = meta;
     this.limits = limits;
     this.root = outer?.root ?? this;
@@ -34,17 +34,17 @@ export class OpenContext implements RequestContext {
   }
 
   remainingMs(): number {
-    return Math.min(...this.#open().map((limit) => limit.remainingMs()));
+    return Math.min(...this.#activeLimits().map((limit) => limit.remainingMs()));
   }
 
   /** A signal that is aborted with `own` or with this context; `undefined` if neither can be aborted. */
   joinSignal(own: AbortSignal | undefined): AbortSignal | undefined {
-    const all = new Set([own, ...this.#open().map(({ signal }) => signal)]);
+    const all = new Set([own, ...this.#activeLimits().map(({ signal }) => signal)]);
     const signals = [...all].filter((signal) => signal !== undefined);
     return signals.length > 1 ? AbortSignal.any(signals) : signals[0];
   }
 
-  #open(): readonly WorkLimit[] {
+  #activeLimits(): readonly WorkLimit[] {
     return this.limits.filter(({ isHandled }) => isHandled !== true);
   }
 }

@@ -5,7 +5,7 @@ import type { Link, Stream } from '../link/api.js';
  * Returns the error for a request that is too large for its link. Without this check the peer would reject it only
  * after it was sent in full.
  */
-export function findSizeFault(link: Link, metadata: Uint8Array, data: Uint8Array): ClusterError | undefined {
+export function findSizeError(link: Link, metadata: Uint8Array, data: Uint8Array): ClusterError | undefined {
   return metadata.length + data.length > link.payloadMaxBytes ? tooLarge(link, 'the input of a call', data) : undefined;
 }
 

@@ -15,7 +15,7 @@ import { isObservable } from 'rxjs/internal/util/isObservable';
 import { BoundedQueue } from '../../base/collections/bounded-queue.js';
 import { ClusterError } from '../../base/errors.js';
 import { describeGiven, optionError } from '../../base/option-checks.js';
-import { hearErrors, releaseSource, settle } from '../../base/release-source.js';
+import { listenForErrors, releaseSource, ignoreRejection } from '../../base/release-source.js';
 import { type LossyPolicy, type LossySource, withOverflow } from './sources.js';
 
 /** Where a pump sends items. None of its methods calls the pump. */
@@ -85,7 +85,7 @@ export function ignoresCredit(source: unknown): boolean {
 }
 
 /** Returns the error for a value that is not a source of items. */
-export function findSourceFault(option: string, source: unknown): ClusterError | undefined {
+export function findSourceError(option: string, source: unknown): ClusterError | undefined {
   const isTagged = isKind<CreditSource<unknown>>(source, 'credit') || isKind<LossySource<unknown>>(source, 'lossy');
   if (isTagged || isObservable(source) || isAsyncIterable(source) || isIterable(source)) return undefined;
   return optionError(option, `give ${sourceKinds}`, source);
@@ -109,7 +109,7 @@ class IteratorPump implements Pump {
     this.#source = source;
     this.#iterator = iterator;
     this.#target = target;
-    hearErrors(source, (error) => this.#fail(error));
+    listenForErrors(source, (error) => this.#fail(error));
     void this.#run();
   }
 
@@ -182,7 +182,7 @@ class IteratorPump implements Pump {
   #release(): void {
     try {
       this.closing = this.#iterator.return?.();
-      settle(this.closing);
+      ignoreRejection(this.closing);
     } catch {
       // The iterator failed to close. Its reader is gone, so nobody can use the error.
     }
@@ -196,7 +196,7 @@ class CreditPump implements Pump, CreditRequest<unknown> {
   /** Items that arrived while the link was full. Never more than were requested. */
   readonly #waiting: unknown[] = [];
   /** Number of items that were requested from the producer and have not arrived. */
-  #asked = 0;
+  #requested = 0;
   #listener: ((count: number) => void) | undefined;
   #stopped = false;
   /** True once the producer has completed. The target completes when `#waiting` is empty too. */
@@ -227,9 +227,9 @@ class CreditPump implements Pump, CreditRequest<unknown> {
       this.#finish();
       return;
     }
-    const more = this.#target.credit - this.#asked;
+    const more = this.#target.credit - this.#requested;
     if (more <= 0 || this.#completed || this.#listener === undefined) return;
-    this.#asked += more;
+    this.#requested += more;
     try {
       this.#listener(more);
     } catch (error) {
@@ -239,11 +239,11 @@ class CreditPump implements Pump, CreditRequest<unknown> {
 
   next(item: unknown): void {
     if (this.#stopped || this.#completed) return;
-    if (this.#asked <= 0) {
+    if (this.#requested <= 0) {
       this.fail(new ClusterError('overflow', 'a credit source sent more items than were asked for'));
       return;
     }
-    this.#asked -= 1;
+    this.#requested -= 1;
     if (this.#waiting.length === 0 && this.#target.credit > 0) this.#send(item);
     else this.#waiting.push(item);
   }
@@ -303,18 +303,18 @@ class LossyPump implements Pump {
    * Extra queue capacity beyond `#queueMax`, for the items that a source emits inside `subscribe`, as `from(rows)`
    * does. They are no sign of a slow reader. It shrinks as the queue drains.
    */
-  #spare: number;
+  #extraCapacity: number;
   #stopped = false;
 
-  constructor(lossy: LossySource<unknown>, target: PumpTarget, spareMax = 0) {
+  constructor(lossy: LossySource<unknown>, target: PumpTarget, extraCapacityMax = 0) {
     this.#target = target;
     this.#policy = lossy.policy;
     this.#queueMax = lossy.policy === 'latest' ? 1 : lossy.queueMax;
-    this.#spare = spareMax;
-    this.#queue = new BoundedQueue(this.#queueMax + spareMax);
+    this.#extraCapacity = extraCapacityMax;
+    this.#queue = new BoundedQueue(this.#queueMax + extraCapacityMax);
     if (target.isInput === true && target.credit === 0) this.#early = [];
     this.#subscription = this.#subscribe(lossy.source);
-    this.#spare = Math.min(spareMax, this.#queue.size + (this.#early?.length ?? 0));
+    this.#extraCapacity = Math.min(extraCapacityMax, this.#queue.size + (this.#early?.length ?? 0));
     // The source may have ended the call inside `subscribe`, when there was no subscription to end yet.
     if (this.#stopped) this.#subscription.unsubscribe();
   }
@@ -323,7 +323,7 @@ class LossyPump implements Pump {
     if (this.#early !== undefined && this.#target.credit === 0) return;
     this.#takeEarly();
     while (!this.#stopped && this.#queue.size > 0 && this.#target.credit > 0) this.#send(this.#queue.shift());
-    if (this.#subscription !== undefined) this.#spare = Math.min(this.#spare, this.#queue.size);
+    if (this.#subscription !== undefined) this.#extraCapacity = Math.min(this.#extraCapacity, this.#queue.size);
     if (!this.#stopped && this.#end !== undefined && this.#queue.size === 0) {
       this.#stopped = true;
       this.#end();
@@ -363,7 +363,7 @@ class LossyPump implements Pump {
     if (this.#early !== undefined) {
       if (this.#early.push(item) === earlyItemsMax) this.#takeEarly();
     } else if (this.#queue.size === 0 && this.#target.credit > 0) this.#send(item);
-    else if (this.#queue.size < this.#queueMax + this.#spare) this.#queue.push(item);
+    else if (this.#queue.size < this.#queueMax + this.#extraCapacity) this.#queue.push(item);
     else this.#overflow(item);
   }
 

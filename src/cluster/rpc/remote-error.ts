@@ -37,22 +37,22 @@ export function readError(message: ErrorMessage, node: string): ClusterError {
 /**
  * Converts the failure of an RSocket stream to the outcome of the attempt on it. `node` is the node that was called.
  */
-export function readFault(fault: StreamFault, node: string, end?: ServerEnd): FailedAttempt {
-  if (fault.kind === 'remote') {
-    const error = readError(fault, node);
-    const notExecuted = isRefusal(fault.code);
+export function toFailedAttempt(streamError: StreamFault, node: string, end?: ServerEnd): FailedAttempt {
+  if (streamError.kind === 'remote') {
+    const error = readError(streamError, node);
+    const notExecuted = isRefusal(streamError.code);
     return { error, notExecuted, peerFailed: notExecuted && error.code === 'overloaded' };
   }
   if (end !== undefined) {
     const error = end.isRefusal
       ? new ClusterError('unavailable', end.message)
-      : new ClusterError(fault.written ? 'link-lost' : 'not-executed', end.message);
-    return { error, notExecuted: end.isRefusal || !fault.written, peerFailed: true };
+      : new ClusterError(streamError.written ? 'link-lost' : 'not-executed', end.message);
+    return { error, notExecuted: end.isRefusal || !streamError.written, peerFailed: true };
   }
-  const error = fault.written
-    ? new ClusterError('link-lost', `the link to ${node} ended (${fault.reason}) before the end of the answer`)
-    : new ClusterError('not-executed', `the link to ${node} ended (${fault.reason}) before the call was sent`);
-  return { error, notExecuted: !fault.written, peerFailed: true };
+  const error = streamError.written
+    ? new ClusterError('link-lost', `the link to ${node} ended (${streamError.reason}) before the end of the answer`)
+    : new ClusterError('not-executed', `the link to ${node} ended (${streamError.reason}) before the call was sent`);
+  return { error, notExecuted: !streamError.written, peerFailed: true };
 }
 
 /** True for the two RSocket error codes which guarantee that no handler was entered. */

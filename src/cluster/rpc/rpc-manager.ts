@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Unlisten } from '../../base/listeners.js';
-import type { AnswerStore } from './idempotency-key.js';
+import type { ResponseStore } from './idempotency-key.js';
 import type { RpcOptions } from './rpc-options.js';
 import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.js';
 import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.js';
@@ -58,7 +58,7 @@ export interface RpcManager extends RpcApi {
   /** The call that the running code belongs to, when it runs inside a handler. */
   current(): CallContext | undefined;
   /** @internal Sets the store of responses, so that this node accepts calls with an idempotency key. */
-  keepAnswers(answerStore: AnswerStore): void;
+  keepAnswers(responseStore: ResponseStore): void;
   /** Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
   withdraw(timeoutMs: number): Promise<boolean>;
   /** Refuses new calls as `not-executed`. */

@@ -11,10 +11,10 @@ export class TurnClock {
   #at: MonotonicMs;
   #runAt = 0;
   /** Remaining uses of the cached reading `#at`. At 0, the next `now` reads the real clock. */
-  #left = 0;
+  #usesLeft = 0;
   #readings = 0;
   /** True while the microtask that invalidates the reading is queued. */
-  #isForgetDue = false;
+  #isInvalidationQueued = false;
   /** Ring buffer of the last `staleMax` readings that became stale. `#staleBy` has by how much, at the same index. */
   readonly #staleAt: number[] = [];
   readonly #staleBy: number[] = [];
@@ -27,8 +27,8 @@ export class TurnClock {
 
   /** The time of the current reading. It never goes back and is never later than the real time. */
   now(): MonotonicMs {
-    if (this.#left === 0) return this.#read();
-    this.#left -= 1;
+    if (this.#usesLeft === 0) return this.#read();
+    this.#usesLeft -= 1;
     return this.#at;
   }
 
@@ -44,7 +44,7 @@ export class TurnClock {
 
   /** Sequence number of the current reading, or 0 if the next `now` takes a new one. */
   get reading(): number {
-    return this.#left === 0 ? 0 : this.#readings;
+    return this.#usesLeft === 0 ? 0 : this.#readings;
   }
 
   /**
@@ -59,25 +59,25 @@ export class TurnClock {
 
   #read(): MonotonicMs {
     const now = this.#clock.now();
-    if (this.#isForgetDue) this.#note(now);
+    if (this.#isInvalidationQueued) this.#recordIfStale(now);
     this.#at = now;
-    this.#left = usesMax;
+    this.#usesLeft = usesMax;
     this.#readings += 1;
-    if (!this.#isForgetDue) {
-      this.#isForgetDue = true;
+    if (!this.#isInvalidationQueued) {
+      this.#isInvalidationQueued = true;
       this.#runAt = now;
-      void settled.then(this.#forget);
+      void settled.then(this.#invalidate);
     }
     return this.#at;
   }
 
-  readonly #forget = (): void => {
-    this.#isForgetDue = false;
-    this.#left = 0;
-    this.#note(this.#clock.now());
+  readonly #invalidate = (): void => {
+    this.#isInvalidationQueued = false;
+    this.#usesLeft = 0;
+    this.#recordIfStale(this.#clock.now());
   };
 
-  #note(now: MonotonicMs): void {
+  #recordIfStale(now: MonotonicMs): void {
     const staleMs = now - this.#at;
     if (staleMs < staleMsMin) return;
     this.#staleAt[this.#staleNext] = this.#at;

@@ -53,9 +53,9 @@ export class SharedTables implements Tables, Startable {
   /** Removes the link and membership listeners. Not empty exactly while the driver is started. */
   #unlisten: Unlisten[] = [];
   /** True while sending is scheduled for the end of this turn. */
-  #pumping = false;
+  #isPumpScheduled = false;
   /** True while a check of `#waiters` is scheduled for the end of this turn. */
-  #checking = false;
+  #isCheckScheduled = false;
 
   constructor(deps: SharedTablesDeps, options: SharedTablesOptions = {}) {
     this.#deps = deps;
@@ -66,7 +66,7 @@ export class SharedTables implements Tables, Startable {
       changed: (table, change) => this.#opened.get(table)?.listeners.tell(change),
       heldMoved: () => this.#checkLater(),
       wake: () => this.#pumpLater(),
-      broken: (link) => this.#break(link),
+      broken: (link) => this.#closeMalformed(link),
     };
   }
 
@@ -85,8 +85,8 @@ export class SharedTables implements Tables, Startable {
     this.#unlisten = [
       links.serve('table', (incoming) => this.#accept(incoming)),
       links.listen((event) => {
-        if (event.kind === 'up') this.#raise(event.link);
-        else this.#lower(event.link);
+        if (event.kind === 'up') this.#linkUp(event.link);
+        else this.#linkDown(event.link);
       }),
       membership.listen((event) => this.#memberChanged(event)),
     ];
@@ -94,7 +94,7 @@ export class SharedTables implements Tables, Startable {
       if (member.name !== links.self.name) this.#machine.memberSeen(member, this.#effects);
     }
     for (const [name, opened] of this.#opened) opened.detach ??= this.#attach(name);
-    for (const link of links.links()) this.#raise(link);
+    for (const link of links.links()) this.#linkUp(link);
     return Promise.resolve();
   }
 
@@ -150,7 +150,7 @@ export class SharedTables implements Tables, Startable {
     else if (event.kind === 'joined') this.#machine.memberSeen(event.member, this.#effects);
   }
 
-  #raise(link: Link): Channels | undefined {
+  #linkUp(link: Link): Channels | undefined {
     if (link.peer.role !== 'peer' || !link.up) return undefined;
     const known = this.#channels.get(link.id);
     if (known !== undefined) return known;
@@ -161,7 +161,7 @@ export class SharedTables implements Tables, Startable {
     return channels;
   }
 
-  #lower(link: Link): void {
+  #linkDown(link: Link): void {
     if (!this.#channels.delete(link.id)) return;
     const member = this.#deps.membership.findMember(link.peer.name);
     this.#machine.linkDown(link.id, member?.epoch === link.peer.epoch, this.#effects);
@@ -170,7 +170,7 @@ export class SharedTables implements Tables, Startable {
   #openRows(channels: Channels): void {
     const { link } = channels;
     if (!link.up || this.#channels.get(link.id) !== channels) return;
-    const refill = new Refill();
+    const refill = new CreditRefill();
     const sink = {
       onNext: (payload: PayloadView): void => {
         this.#machine.receiveResponse(link.id, toReader(payload), this.#effects);
@@ -207,14 +207,14 @@ export class SharedTables implements Tables, Startable {
 
   #accept(incoming: IncomingStream): ReturnType<Parameters<Links['serve']>[1]> {
     const { stream } = incoming;
-    const channels = incoming.interaction === 'channel' ? this.#raise(stream.link) : undefined;
+    const channels = incoming.interaction === 'channel' ? this.#linkUp(stream.link) : undefined;
     if (channels === undefined) {
       stream.fail(streamErrorCodes.rejected, emptyBytes);
       return ignoringSink;
     }
     channels.answers = stream;
     const { id } = stream.link;
-    const refill = new Refill();
+    const refill = new CreditRefill();
     stream.request(creditWindow);
     this.#machine.readable(id, this.#effects);
     return {
@@ -230,42 +230,42 @@ export class SharedTables implements Tables, Startable {
   }
 
   #pumpLater(): void {
-    if (this.#pumping) return;
-    this.#pumping = true;
+    if (this.#isPumpScheduled) return;
+    this.#isPumpScheduled = true;
     this.#deps.clock.afterTurn(() => {
-      this.#pumping = false;
+      this.#isPumpScheduled = false;
       for (const { link, rows, answers } of this.#channels.values()) {
         const credit = { rows: rows?.credit ?? 0, answers: answers?.credit ?? 0 };
         if (credit.rows > 0 || credit.answers > 0) this.#machine.pump(link.id, credit, this.#effects);
       }
-      this.#count();
+      this.#updateMetrics();
     });
   }
 
   #checkLater(): void {
-    if (this.#checking || this.#waiters.size === 0) return;
-    this.#checking = true;
+    if (this.#isCheckScheduled || this.#waiters.size === 0) return;
+    this.#isCheckScheduled = true;
     this.#deps.clock.afterTurn(() => {
-      this.#checking = false;
+      this.#isCheckScheduled = false;
       const done = [...this.#waiters].filter((one) => this.#machine.isAcknowledged(one.table, one.revision));
       for (const waiter of done) if (this.#waiters.delete(waiter)) waiter.done();
     });
   }
 
-  #break(linkId: number): void {
+  #closeMalformed(linkId: number): void {
     const link = this.#channels.get(linkId)?.link;
     this.#deps.logger.info('a peer sent a malformed table message', { peer: link?.peer.name });
     link?.close('protocol');
   }
 
   /** Totals of the state machine's counters that have already been added to the metrics. */
-  readonly #counted: Record<string, number> = {};
+  readonly #reportedCounts: Record<string, number> = {};
 
-  #count(): void {
+  #updateMetrics(): void {
     for (const [reason, total] of Object.entries(this.#machine.counts)) {
-      const more = Number(total) - (this.#counted[reason] ?? 0);
+      const more = Number(total) - (this.#reportedCounts[reason] ?? 0);
       if (more === 0) continue;
-      this.#counted[reason] = Number(total);
+      this.#reportedCounts[reason] = Number(total);
       tableMetrics.events.in(this.#deps.metrics, { reason }).add(more);
     }
   }
@@ -299,7 +299,7 @@ interface Waiter {
 }
 
 /** Counts the messages received on a stream, and grants new credit when half of the window is used. */
-class Refill {
+class CreditRefill {
   #taken = 0;
 
   taken(stream: Stream | undefined): void {

@@ -1,6 +1,6 @@
 import { isPasswordHash } from '../../cluster/access/passwords.js';
 import { ClusterError } from '../../base/errors.js';
-import { requireWholeLogin } from '../../node/logins/api-tokens.js';
+import { requireUnrestrictedLogin } from '../../node/logins/api-tokens.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { RequestGuard } from './request-guard.js';
 
@@ -39,7 +39,7 @@ export async function changePassword(
   { old, password, from }: Readonly<Record<'old' | 'password' | 'from', string>>,
 ): Promise<void> {
   const { name, account } = caller;
-  requireWholeLogin(caller);
+  requireUnrestrictedLogin(caller);
   if (account !== name) {
     throw new ClusterError('unauthorized', `${name} is not an account, so its password is set elsewhere`);
   }

@@ -2,7 +2,11 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { IpRange } from '../../base/ip-range.js';
 import { findForwardedHost } from '../../io/transport/forwarded-for.js';
-import { type MovableStranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
+import {
+  type MovableUnauthenticatedConnection,
+  UnauthenticatedLimit,
+  type UnauthenticatedLimitDeps,
+} from '../../io/transport/stranger-limit.js';
 
 /** Time that a client has to send a complete request. */
 export const requestMs = 30_000;
@@ -27,14 +31,14 @@ const strangersMax = 1000;
  * are not authenticated.
  */
 export class ConsolePort {
-  readonly #strangers: StrangerLimit;
+  readonly #strangers: UnauthenticatedLimit;
   readonly #proxies: readonly IpRange[];
   /** The entry in `#strangers` of each unauthenticated connection, by TCP socket. */
-  readonly #places = new Map<object, MovableStranger>();
+  readonly #places = new Map<object, MovableUnauthenticatedConnection>();
 
   /** `proxies` are the addresses whose `X-Forwarded-For` header is trusted. */
-  constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
-    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
+  constructor(parts: UnauthenticatedLimitDeps, proxies: readonly IpRange[]) {
+    this.#strangers = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#proxies = proxies;
   }
 

@@ -4,7 +4,7 @@ import { majorityMs, readMachineMs } from '../../base/time/cautious-time.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import type { Secrets } from '../../base/secrets.js';
 import { textToBytes } from '../../base/text.js';
-import { Caller, type LoginFacts } from '../../node/logins/caller.js';
+import { Caller, type LoginInfo } from '../../node/logins/caller.js';
 import type { SessionUser } from '../../node/logins/logins.js';
 import type { OidcSettings } from './oidc-options.js';
 import type { Claims, OidcProvider } from './oidc-provider.js';
@@ -119,7 +119,7 @@ export class OidcLogin {
     return this.#parts.secrets.hmac(textToBytes(JSON.stringify([issuer, clientId, rolesClaim])), textToBytes(token));
   }
 
-  #toCaller({ name, groups }: OidcUser, facts: LoginFacts = {}): Caller | undefined {
+  #toCaller({ name, groups }: OidcUser, facts: LoginInfo = {}): Caller | undefined {
     const roles = Object.entries(this.settings.roles).flatMap(([group, own]) => (groups.includes(group) ? own : []));
     return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { ...facts, roles });
   }

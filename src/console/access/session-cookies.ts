@@ -7,7 +7,7 @@ import type { Secrets } from '../../base/secrets.js';
 import { copyText } from '../../base/text.js';
 import { RateLimit } from '../../base/time/rate-limit.js';
 import { within } from '../../base/time/waiting.js';
-import { ask, askEach, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, callEachNode, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
@@ -15,7 +15,7 @@ import { sessionsContract } from '../../node/logins/node-logins.js';
 import type { Caller, ConsoleUser } from '../../node/logins/caller.js';
 import type { Logins, SessionUser } from '../../node/logins/logins.js';
 import type { OidcLogin } from './oidc-login.js';
-import { PendingEnds } from '../../node/logins/pending-ends.js';
+import { PendingRevocations } from '../../node/logins/pending-ends.js';
 import { sessionMs, type SessionTable } from '../../node/logins/session-table.js';
 
 const { findSession, endSession } = wiresOf(sessionsContract);
@@ -68,14 +68,14 @@ export class SessionCookies {
   readonly #seen = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
   readonly #unproven = new RateLimit(unprovenPerSecond, unprovenBurst);
   /** Logouts that are retried until the node that stores the session confirms them. */
-  readonly #pending: PendingEnds;
+  readonly #pending: PendingRevocations;
 
   constructor(parts: CookieParts) {
     const { node, clock, logger } = parts;
     this.#parts = parts;
     const end = (token: string, home: string): Promise<unknown> =>
-      ask(node.rpc, endSession, token, { node: home, timeoutMs: 1000 });
-    this.#pending = new PendingEnds({ clock, logger, end, lifetimeMs: sessionMs });
+      callWire(node.rpc, endSession, token, { node: home, timeoutMs: 1000 });
+    this.#pending = new PendingRevocations({ clock, logger, end, lifetimeMs: sessionMs });
   }
 
   stop(): void {
@@ -153,7 +153,7 @@ export class SessionCookies {
    * notices at its next check of the login.
    */
   async #endEverywhere({ token, home }: Cookie): Promise<ClusterError | undefined> {
-    const { answers } = await askEach(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
+    const { answers } = await callEachNode(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
     if (answers.some(({ node }) => node === home)) return undefined;
     this.#pending.add(token, home);
     const text = `node ${home} keeps the session and does not answer. The other nodes refuse the session, and it ends there when that node is back`;
@@ -164,7 +164,7 @@ export class SessionCookies {
     const { node, sessions } = this.#parts;
     if (!nodesOf(node.rpc, sessionsContract).includes(home)) return undefined;
     if (home === node.name) return sessions.find(token);
-    return (await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 }))[0];
+    return (await callWire(node.rpc, findSession, token, { node: home, timeoutMs: 3000 }))[0];
   }
 }
 

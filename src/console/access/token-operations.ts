@@ -3,7 +3,7 @@ import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import type { OwnRequest } from '../own-request.js';
 import { type Caller, tokenActions } from '../../node/logins/caller.js';
-import { type StoredToken, tokenRights } from '../../node/logins/stored-token.js';
+import { type StoredToken, tokenPermissions } from '../../node/logins/stored-token.js';
 
 const dayMs = 86_400_000;
 
@@ -17,7 +17,7 @@ export const tokenOperations = [
         text({ pattern: /^[\w .@-]{1,100}$/, expected: 'up to 100 letters, digits and ._@-' }),
       ),
       lifeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
-      rights: optional('as in a role; all permissions of its creator by default', tokenRights),
+      rights: optional('as in a role; all permissions of its creator by default', tokenPermissions),
       password: optional(
         'your password; without it, a token makes one that ends with it, and a page makes none',
         secret(),

@@ -1,6 +1,6 @@
 import { packageVersion } from '../../base/version.js';
 import type { Caller } from '../../node/logins/caller.js';
-import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
+import type { NodeResponses } from '../../host/operations/ask-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
 /**
@@ -8,7 +8,7 @@ import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-sc
  * `send` is a topic to which the caller may subscribe.
  */
 export function describeEvents(
-  { answers, missing }: NodeAnswers<NodeSchemas>,
+  { answers, missing }: NodeResponses<NodeSchemas>,
   caller: Caller,
 ): Record<string, unknown> {
   const events = new Map(answers.flatMap(({ answer }) => answer.events).map((event) => [event.topic, event]));

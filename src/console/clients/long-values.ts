@@ -5,9 +5,9 @@ import { toJson } from '../../base/plain-json.js';
 import { textToBytes } from '../../base/text.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
-import { findShortJson, type JsonEnds, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
+import { findShortJson, type JsonAffixes, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
 import { rememberBytes } from '../../io/codec/known-bytes.js';
-import { findDecodedSize, noteDecodedSize } from '../../io/codec/sliced-reader.js';
+import { findDecodedSize, setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
 import { joinInSlices } from '../../io/codec/text-bytes.js';
 import { WrittenValue } from '../written-value.js';
@@ -33,19 +33,19 @@ export const noCapacity: unique symbol = Symbol('no capacity');
 export function* prepareLongValue(message: unknown, text: string): Sliced<void> {
   const value = readField(message, 'value');
   if (text.length <= longTextLength || typeof value !== 'object') return;
-  noteDecodedSize(value, text.length);
+  setDecodedSize(value, text.length);
   yield;
   const packed = yield* packPlainInSlices(value);
   if (packed !== undefined) yield* rememberBytes(value, packed.bytes, false);
 }
 
 /** Returns the JSON of an event message before and after its value. */
-export function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): JsonEnds {
+export function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): JsonAffixes {
   const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
   return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
 
-function* joinMessage(json: Uint8Array, [before, after]: JsonEnds, hasCapacity: () => boolean): Sliced<Uint8Array> {
+function* joinMessage(json: Uint8Array, [before, after]: JsonAffixes, hasCapacity: () => boolean): Sliced<Uint8Array> {
   if (!hasCapacity()) throw new ClusterError('overloaded', 'too much waits for the client');
   return yield* joinInSlices([textToBytes(before), json, textToBytes(after)]);
 }
@@ -132,7 +132,7 @@ export class LongValues {
     return writing;
   }
 
-  async #read(writing: Writing, reader: object, ends: JsonEnds, hasCapacity: () => boolean): Promise<Uint8Array> {
+  async #read(writing: Writing, reader: object, ends: JsonAffixes, hasCapacity: () => boolean): Promise<Uint8Array> {
     writing.readers.add(reader);
     writing.waitingCount += 1;
     try {

@@ -2,7 +2,7 @@ import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { ask, follow } from '../../host/operations/ask-nodes.js';
+import { callWire, follow } from '../../host/operations/ask-nodes.js';
 import { needsKey, type Operation } from '../../host/operations/operation.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';
@@ -50,8 +50,8 @@ export function findOperationCall(
       api: () => {
         throw needsKey(`${service}/${method}`);
       },
-      invoke: (other, value, usual) => ask(node.rpc, other, value, { ...usual, ...given }),
-      call: (value) => ask(node.rpc, wire, value, given),
+      invoke: (other, value, usual) => callWire(node.rpc, other, value, { ...usual, ...given }),
+      call: (value) => callWire(node.rpc, wire, value, given),
       // The header lets the other node also count the items against this user.
       items: (value) => follow(node.rpc, wire, value, { ...given, headers: { 'scalebus-user': caller.name } }),
     });

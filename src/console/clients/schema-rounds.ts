@@ -1,5 +1,5 @@
 import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { askEach, type NodeAnswers } from '../../host/operations/ask-nodes.js';
+import { callEachNode, type NodeResponses } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import type { ConsoleNode } from '../console-node.js';
 import type { NodeSchemas } from '../../node/guests/node-schemas.js';
@@ -14,7 +14,7 @@ export class SchemaRounds {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
   #nextAt: MonotonicMs;
-  #next: Promise<NodeAnswers<NodeSchemas>> | undefined;
+  #next: Promise<NodeResponses<NodeSchemas>> | undefined;
 
   constructor(node: ConsoleNode, clock: Clock) {
     this.#node = node;
@@ -22,15 +22,15 @@ export class SchemaRounds {
     this.#nextAt = clock.now();
   }
 
-  read(): Promise<NodeAnswers<NodeSchemas>> {
+  read(): Promise<NodeResponses<NodeSchemas>> {
     this.#next ??= this.#ask();
     return this.#next;
   }
 
-  async #ask(): Promise<NodeAnswers<NodeSchemas>> {
+  async #ask(): Promise<NodeResponses<NodeSchemas>> {
     await new Promise<void>((resolve) => void this.#clock.setTimer(this.#nextAt, resolve));
     this.#next = undefined;
     this.#nextAt = after(this.#clock.now(), periodMs);
-    return askEach(this.#node.rpc, nodeWires.schemas, undefined, {});
+    return callEachNode(this.#node.rpc, nodeWires.schemas, undefined, {});
   }
 }

@@ -1,6 +1,6 @@
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import type { Caller } from '../../node/logins/caller.js';
-import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
+import type { NodeResponses } from '../../host/operations/ask-nodes.js';
 import type { ConsoleNode } from '../console-node.js';
 import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 import { takesKeyHeader } from './service-calls.js';
@@ -14,7 +14,7 @@ export interface ServicePaths {
 /** Describes each method that the caller may call, in the newest version of its service. */
 export function describeServices(
   node: ConsoleNode,
-  { answers }: NodeAnswers<NodeSchemas>,
+  { answers }: NodeResponses<NodeSchemas>,
   caller: Caller,
 ): ServicePaths {
   const services = newestOf(

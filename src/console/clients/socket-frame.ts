@@ -1,16 +1,16 @@
-import { type DataFault, isData } from '../../base/data.js';
+import { type DataError, isData } from '../../base/data.js';
 import { ClusterError, readField } from '../../base/errors.js';
-import { checkInteger, findTextsFault, secretOptionError } from '../../base/option-checks.js';
+import { checkInteger, findStringMapError, secretOptionError } from '../../base/option-checks.js';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../base/json-size.js';
 import { losesDigits } from '../../base/parse-json.js';
-import { findFaultInSlices, parseExactJsonInSlices, type SeePiece } from '../../base/sliced-json.js';
+import { findDataErrorInSlices, parseExactJsonInSlices, type ChunkVisitor } from '../../base/sliced-json.js';
 import { textToBytes } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { prepareLongValue } from './long-values.js';
 
 /** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';
-type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
+type Faults = Readonly<Partial<Record<DataName, DataError | undefined>>>;
 
 const why = 'send a JSON object with a string "type" and an integer "id"';
 
@@ -45,7 +45,7 @@ export class SocketFrame {
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
     let fields: unknown;
     const pieces = { areData: true };
-    const see: SeePiece = (piece, depth) => void (pieces.areData &&= isData(piece, depth));
+    const see: ChunkVisitor = (piece, depth) => void (pieces.areData &&= isData(piece, depth));
     try {
       fields = yield* parseExactJsonInSlices(text, undefined, see, losesDigits);
     } catch (cause) {
@@ -55,8 +55,8 @@ export class SocketFrame {
       yield* prepareLongValue(fields, text);
       return new SocketFrame(text, fields, {});
     }
-    const value = yield* findFaultInSlices(readField(fields, 'value'));
-    return new SocketFrame(text, fields, { value, input: yield* findFaultInSlices(readField(fields, 'input')) });
+    const value = yield* findDataErrorInSlices(readField(fields, 'value'));
+    return new SocketFrame(text, fields, { value, input: yield* findDataErrorInSlices(readField(fields, 'input')) });
   }
 
   private constructor(text: string, fields: unknown, faults: Faults) {
@@ -131,7 +131,7 @@ export class SocketFrame {
 
   headers(): Readonly<Record<string, string>> {
     const headers = this.value('headers') ?? {};
-    const fault = findTextsFault('headers', headers);
+    const fault = findStringMapError('headers', headers);
     if (fault !== undefined) throw fault;
     return { ...headers };
   }

@@ -11,7 +11,7 @@ import { patternsMax } from '../../cluster/access/pattern-size.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
-import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../io/transport/stranger-limit.js';
 import { ReadTimeSlice } from '../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../io/transport/transport-defaults.js';
 import { limitFrames } from '../../io/transport/websocket-limits.js';
@@ -36,7 +36,7 @@ const strangersMax = 500;
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
   readonly #open = new Set<SocketConnection>();
-  readonly #strangers: StrangerLimit;
+  readonly #strangers: UnauthenticatedLimit;
   readonly #gauge: Gauge;
   readonly #reading: ReadTimeSlice;
   /** Emits one message of a client per turn of the event loop, so that a fast client does not delay the others. */
@@ -60,7 +60,7 @@ export class SocketListener {
       dropped: consoleMetrics.socketDropped.in(metrics),
     };
     this.#reading = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
-    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
+    this.#strangers = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#gauge = consoleMetrics.sockets.in(metrics);
   }
 
@@ -91,7 +91,7 @@ export class SocketListener {
     for (const connection of this.#open) connection.end(new ClusterError('stopped', 'the node stops'));
   }
 
-  #enter({ socket }: IncomingMessage, remote: string): Stranger | undefined {
+  #enter({ socket }: IncomingMessage, remote: string): UnauthenticatedConnection | undefined {
     if (this.#open.size >= this.#parts.socketsMax && !this.#strangers.makeSpace(remote)) return undefined;
     const before = socket.bytesRead;
     return this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes: () => socket.bytesRead - before });
@@ -116,7 +116,7 @@ export class SocketListener {
     return refused;
   }
 
-  #accept(client: WebSocket, request: ConsoleRequest, stranger: Stranger): void {
+  #accept(client: WebSocket, request: ConsoleRequest, stranger: UnauthenticatedConnection): void {
     const connection = new SocketConnection(this.#parts, client, request, () => stranger.leave());
     this.#gauge.set(this.#open.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(data));

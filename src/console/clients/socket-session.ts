@@ -1,7 +1,7 @@
 import type { TurnBudget } from '../../base/time/turn-budget.js';
 import { CancelSource } from '../../base/cancel.js';
 import { ClusterError } from '../../base/errors.js';
-import { writeAnswerToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
+import { writeResponseToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
 import { optionError, withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
 import { normalizeTopic } from '../../base/topic.js';
@@ -129,7 +129,7 @@ export class SocketSession {
     let result = 'done';
     try {
       const value = await this.#run(frame, operation);
-      const written = end.cancelled ? '' : writeAnswerToSend(this.#parts.clock, { type: 'result', id, value });
+      const written = end.cancelled ? '' : writeResponseToSend(this.#parts.clock, { type: 'result', id, value });
       const json = typeof written === 'string' ? written : await written;
       if (!end.cancelled) send(json);
       if (type === 'subscribe') return;

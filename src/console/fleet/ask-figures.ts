@@ -1,7 +1,7 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import type { NodeFigures } from '../../node/summary/node-figures.js';
 import type { Round } from './fleet-figures.js';
@@ -19,7 +19,7 @@ export async function askFigures(rpc: RpcApi, { clock, logger }: { clock: Clock;
   const askOne = async (node: string): Promise<readonly [string, NodeFigures | undefined]> => {
     try {
       const asked = able.has(node)
-        ? ask(rpc, nodeWires.figures, undefined, { node, timeoutMs })
+        ? callWire(rpc, nodeWires.figures, undefined, { node, timeoutMs })
         : askOlder(rpc, node, timeoutMs);
       return [node, await asked];
     } catch (error) {

@@ -1,5 +1,5 @@
 import type { AdminArea } from '../../cluster/access/api.js';
-import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { NodeFigures } from '../../node/summary/node-figures.js';
 
 /** Sums over all nodes at one time. A figure is absent if it is not known, or if the caller may not see it. */
@@ -70,7 +70,7 @@ function findRate(own: NodeFigures, before: NodeFigures | undefined, passedMs: n
 /**
  * Returns the figures that a caller may see. A caller that is restricted to some devices gets no sum over all devices.
  */
-export function figuresOf(caller: RightHolder): readonly Figure[] {
+export function figuresOf(caller: PermissionHolder): readonly Figure[] {
   const isWhole = (area: AdminArea): boolean =>
     caller.deviceScope === undefined || area === 'bridges' || area === 'streams';
   return areas.filter(([, area]) => caller.allows('view', area) && isWhole(area)).map(([figure]) => figure);

@@ -3,7 +3,7 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { CancelTimer } from '../../base/clock.js';
 import { onGrid } from '../../base/time/grid.js';
 import type { HostNode } from '../../host/host-node.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { askFigures } from './ask-figures.js';
 import { FleetDay, isOfDay, minuteMs } from './fleet-day.js';
@@ -116,7 +116,7 @@ export class FleetRecord {
       .filter((name) => name !== this.#node.name)
       .slice(0, recordersMax);
     const results = await Promise.allSettled(
-      others.map((node) => ask(this.#rpc, minutes, { afterMs }, { node, timeoutMs: copyTimeoutMs })),
+      others.map((node) => callWire(this.#rpc, minutes, { afterMs }, { node, timeoutMs: copyTimeoutMs })),
     );
     for (const result of results) {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });

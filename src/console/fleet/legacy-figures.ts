@@ -1,6 +1,6 @@
 /** The consumer metric of nodes up to release 0.2.0, which do not have the method `figures`. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
-import { ask } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
 
@@ -12,7 +12,7 @@ const olderConsumers = 'scalebus_consumer_waiting';
  */
 export async function askOlder(rpc: RpcApi, node: string, timeoutMs: number): Promise<NodeFigures | undefined> {
   const query = { rowsMax: 1, metrics: Object.values({ ...figureMetrics, consumers: olderConsumers }) };
-  const { totals } = await ask(rpc, nodeWires.stats, query, { node, timeoutMs });
+  const { totals } = await callWire(rpc, nodeWires.stats, query, { node, timeoutMs });
   if (totals === undefined) return undefined;
   const read = (name: string): number => totals.metrics[name] ?? 0;
   const hasBridges = read(figureMetrics.bridges) > 0;

@@ -6,7 +6,7 @@ import type { Random } from '../../base/random.js';
 import type { BridgeServer } from './api/bridge.js';
 import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
@@ -121,7 +121,7 @@ export interface BridgeDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   /** If true, the bridge connects to no server, as if it were paused. */
   readonly isIsolated?: boolean;
   /** False while the node starts or stops, when its rules and listeners would miss a received message. */

@@ -7,7 +7,7 @@ import { CancelSource } from '../../base/cancel.js';
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
 import { normalizeTopic } from '../../base/topic.js';
-import { byMethod, findLacking } from '../../host/capabilities.js';
+import { byMethod, findMissingCapability } from '../../host/capabilities.js';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
 import { checkAppendOptions } from '../../state/streams/api/engine.js';
 import type { HostNode } from '../../host/host-node.js';
@@ -98,7 +98,7 @@ export class BridgePeers implements OtherBridges {
 
   /** True if any node runs bridges of a release that does not support `EndState`. */
   get hasEarlierRelease(): boolean {
-    return findLacking(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
+    return findMissingCapability(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
   }
 
   /** Registers the service instance of a bridge. Returns a function that unregisters it. */

@@ -7,7 +7,7 @@ import { must } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { ExpressionCompiler } from '../../expression/expression-compiler.js';
-import type { PlacedText, ReportFault, RuleFunctions } from '../../expression/api.js';
+import type { SourceText, ReportError, RuleFunctions } from '../../expression/api.js';
 import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /**
@@ -39,11 +39,11 @@ export function createFileTools(
   return { language, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
 }
 
-const throwFault: ReportFault = (_place, expected, found) => {
+const throwFault: ReportError = (_place, expected, found) => {
   throw new Error(`expected ${expected}, found ${found}`);
 };
 
-function toPlaced(text: string): PlacedText {
+function toPlaced(text: string): SourceText {
   return { text, place: (offset) => ({ line: 1, column: offset + 1 }) };
 }
 

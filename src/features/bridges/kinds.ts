@@ -13,7 +13,7 @@ import { findRetentionLoss } from '../../state/streams/api/retention-loss.js';
 import { fields } from '../../config/kinds.js';
 import { readDocument as readFields } from '../../config/read.js';
 import { withoutUndefined } from '../../base/option-checks.js';
-import { findLacking } from '../../host/capabilities.js';
+import { findMissingCapability } from '../../host/capabilities.js';
 
 /** Creates the resource kind `bridge`. Deleting a document does not delete its queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
@@ -88,7 +88,7 @@ function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: B
   const { copies = 1, strict = false } = queue;
   if ((copies === 1 && !strict) || !selectsNodes(document)) return;
   const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
-  const [earlier] = findLacking(dataNodes, ({ isCurrent }) => isCurrent);
+  const [earlier] = findMissingCapability(dataNodes, ({ isCurrent }) => isCurrent);
   if (earlier === undefined) return;
   throw new ClusterError(
     'invalid-options',

@@ -13,7 +13,7 @@ import type { Secrets } from '../../base/secrets.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { durablePublisherOf, nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { lagsOf } from '../../host/lags.js';
 import { checkRunning, checkUsable } from '../../host/running-node.js';
@@ -193,7 +193,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     clock,
     random: random.fork('bridges'),
     logger,
-    concerns: concernsOf(node),
+    concerns: healthOf(node),
     isIsolated: isIsolated(node),
     canPublish: watchStartup(node),
     untilStarted: (timeoutMs) => waitUntil(clock, timeoutMs, isStarted, (listener) => node.startup.listen(listener)),

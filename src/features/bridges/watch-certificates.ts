@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { onGrid } from '../../base/time/grid.js';
-import { noteCertificates, readValidities, type Validity } from '../../io/tls/used-certificates.js';
+import { registerCertificates, readValidities, type Validity } from '../../io/tls/used-certificates.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
 const periodMs = 60_000;
@@ -29,7 +29,7 @@ export function watchBridgeCertificates(clock: Clock, bridge: { readonly file: B
   };
   void read();
   const cancel = onGrid(clock, periodMs, () => void read());
-  const forget = noteCertificates(
+  const forget = registerCertificates(
     clock,
     () => validities,
     () => failures,

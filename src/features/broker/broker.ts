@@ -5,8 +5,8 @@ import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
 import { startGraceMs } from '../../base/time/start-grace.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
-import type { Concerns } from '../../host/concerns.js';
-import type { Copies } from '../../host/copies.js';
+import type { NodeHealth } from '../../host/concerns.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { Latency } from '../../io/metrics/latency.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
@@ -54,10 +54,10 @@ export interface BrokerDeps {
   readonly counters: BrokerCounters;
   /** Histogram of the time from a message to its acknowledgement. */
   readonly acknowledgements?: Latency | undefined;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly otherNodes: OtherNodes;
   /** The replication setting of the node. */
-  readonly copies?: Copies | undefined;
+  readonly copies?: ReplicationFactor | undefined;
   /** Delivers messages to sinks. Only set on a node with replication. */
   readonly durablePublisher?: DurablePublisher | undefined;
   readonly gate: ClientGate;

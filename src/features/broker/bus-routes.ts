@@ -6,7 +6,7 @@ import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';
 import type { ClientSession, Subscription } from './machine/session.js';
-import { findRecipient, findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import { findRecipient, findTopicError } from '../../io/mqtt/machine/topic-filter.js';
 import type {
   BusApi,
   BusEvent,
@@ -393,7 +393,7 @@ export class BusRoutes {
     if (
       topic === undefined ||
       busTopic.includes('%2F') ||
-      (busTopic.includes('%') && findTopicFault(topic) !== undefined)
+      (busTopic.includes('%') && findTopicError(topic) !== undefined)
     ) {
       return undefined;
     }

@@ -4,7 +4,7 @@ import { topicSegment } from '../../base/topic.js';
 import type { ConnectionRecord } from './machine/slot/records.js';
 import { offlineMsMax } from './cluster/offline-events.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import { busRootOf, findTenant, toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { busRootOf, findTenant, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 
 type ClientFields = Readonly<Record<string, unknown>>;
 
@@ -55,7 +55,7 @@ export class ClientEvents {
       remote,
       ...(user === undefined ? {} : { user }),
       ...details,
-      ...(tenant !== undefined && typeof filter === 'string' && { filter: toOwnText(tenant, filter) }),
+      ...(tenant !== undefined && typeof filter === 'string' && { filter: stripTenantPrefixes(tenant, filter) }),
     }));
   }
 

@@ -1,6 +1,6 @@
 import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../../io/mqtt/machine/packets.js';
 import { type ConnectResult, readConnect } from '../../io/mqtt/machine/read-connect.js';
-import { isPayloadAsSaid, readPacket } from '../../io/mqtt/machine/read-packet.js';
+import { matchesPayloadFormat, readPacket } from '../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
@@ -141,7 +141,8 @@ export class ClientHandshake implements PacketHandlers {
   #judge(connect: ConnectPacket): void {
     const { user, password, will } = connect;
     const fault =
-      findConnectFault(connect) ?? (will === undefined || isPayloadAsSaid(will) ? undefined : codes.payloadInvalid);
+      findConnectFault(connect) ??
+      (will === undefined || matchesPayloadFormat(will) ? undefined : codes.payloadInvalid);
     if (fault !== undefined) {
       this.#refuse(connect, fault, 'its client id or its will is not valid');
       return;

@@ -1,11 +1,11 @@
 import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
-import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
+import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
 import { offerToProperties } from './client-offer.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import { variableLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
+import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
 
 /** The negotiated parameters of one connection. */
 export interface ClientTerms {
@@ -75,7 +75,7 @@ export function findConnectFault({ level, clientId, cleanStart, will }: ConnectP
 }
 
 function isWillUsable({ topic, properties: { responseTopic = topic } }: NonNullable<ConnectPacket['will']>): boolean {
-  return (findTopicFault(topic) ?? findTopicFault(responseTopic)) === undefined && findBusTopic(topic) !== undefined;
+  return (findTopicError(topic) ?? findTopicError(responseTopic)) === undefined && findBusTopic(topic) !== undefined;
 }
 
 /** Maximum length of a client id. MQTT requires servers to accept at least 23 characters. */
@@ -97,7 +97,7 @@ export function connackProperties(
     receiveMax: limits.inFlightMax,
     ...offerToProperties(limits),
     // The Maximum Packet Size of MQTT includes the header; the limit of the listener does not.
-    packetBytesMax: packetBytesMax + 1 + variableLength(packetBytesMax),
+    packetBytesMax: packetBytesMax + 1 + variableIntegerLength(packetBytesMax),
     ...(limits.topicAliasMax === 0 ? {} : { topicAliasMax: limits.topicAliasMax }),
     ...(terms.expiryMs === askedMs ? {} : { sessionExpiry: Math.floor(terms.expiryMs / 1000) }),
     ...(terms.keepAliveMs === keepAlive * 1000 ? {} : { serverKeepAlive: terms.keepAliveMs / 1000 }),
@@ -115,7 +115,7 @@ export function withReason(
   write: (reason?: string) => Uint8Array,
 ): Uint8Array {
   const refusal = wantsReasons ? answers.find((code) => code >= 0x80) : undefined;
-  const reason = refusal === undefined ? undefined : findReasonText(refusal);
+  const reason = refusal === undefined ? undefined : findReasonString(refusal);
   if (reason === undefined) return write();
   const packet = write(reason);
   return packet.length <= packetBytesMax ? packet : write();

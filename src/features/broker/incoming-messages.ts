@@ -4,12 +4,12 @@ import { atGridBefore } from '../../base/time/grid.js';
 import type { Timing } from '../../io/metrics/latency.js';
 import { Message } from '../../io/mqtt/machine/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
-import { isPayloadAsSaid, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
+import { matchesPayloadFormat, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { ClientSession, Subscription } from './machine/session.js';
 import { findRetainer } from './machine/slot/retained-charges.js';
 import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
-import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
 import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
 import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Principal } from '../../cluster/access/principal.js';
@@ -21,7 +21,7 @@ import type { Outcome } from './cluster/outcome.js';
 import type { SessionEntry } from './session-entry.js';
 import type { DeviceView } from './devices/device-view.js';
 import type { MessageOutcome } from '../devices/api/device.js';
-import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
 import type { Holding } from '../../cluster/access/usage.js';
 
 /** The state that a `BrokerClient` shares with its `IncomingMessages` and `SubscriptionRequests`. */
@@ -119,7 +119,7 @@ export class IncomingMessages {
     if (qos > 0) this.#timing = context.acknowledgements?.begin(context.clock);
     const topic = this.#findTopic(packet);
     if (topic === undefined) return 'stop';
-    const fault = topic === this.#validTopic ? undefined : findTopicFault(topic);
+    const fault = topic === this.#validTopic ? undefined : findTopicError(topic);
     if (fault === 'violation') return client.violate(codes.topicInvalid, 'the topic of a message has a wildcard');
     const unoffered = findOfferFault(packet, context.limits);
     if (unoffered !== undefined) return client.violate(unoffered.code, unoffered.why);
@@ -287,8 +287,8 @@ export class IncomingMessages {
     if (!isAllowed) return codes.notAuthorized;
     if (packet.payload.length > this.#deps.context.limits.payloadBytesMax) return codes.implementation;
     const { responseTopic } = packet.properties;
-    if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
-    if (!isPayloadAsSaid(packet)) return codes.payloadInvalid;
+    if (responseTopic !== undefined && findTopicError(responseTopic) !== undefined) return codes.topicInvalid;
+    if (!matchesPayloadFormat(packet)) return codes.payloadInvalid;
     return this.#findQuotaRefusal(packet, topic);
   }
 
@@ -330,7 +330,7 @@ export class IncomingMessages {
 
   #report(topic: string, code: number): void {
     const { context, session } = this.#deps;
-    const why = findReasonText(code) ?? (code === codes.busy ? 'it cannot be stored now' : `0x${code.toString(16)}`);
+    const why = findReasonString(code) ?? (code === codes.busy ? 'it cannot be stored now' : `0x${code.toString(16)}`);
     context.reports.add('messagesRefused', session.clientId, why, topic);
   }
 

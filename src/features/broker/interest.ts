@@ -1,4 +1,4 @@
-import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../../cluster/bus/api.js';
+import type { BusApi, BusSubscription, EventHandler, RequestedPatterns } from '../../cluster/bus/api.js';
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { topicLengthMax } from '../../base/limits.js';
 import { withoutQueue } from './waiting-events.js';
@@ -24,7 +24,7 @@ export class Interest {
   #known: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
   /** The complete filters, with which other nodes narrow what they send to this subscription. */
-  #wanted: WantedPatterns | undefined;
+  #wanted: RequestedPatterns | undefined;
   /** The confirmation that starts after this turn of the event loop. All changes in the turn share it. */
   #asking: Promise<void> | undefined;
   /** Filters whose removal is deferred. Until then, they only attract messages that no client gets. */

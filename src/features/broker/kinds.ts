@@ -16,7 +16,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { isRecord } from '../../config/faults.js';
 import type { Group, Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
-import { readSpelt } from '../../config/similar-names.js';
+import { readAnySpelling } from '../../config/similar-names.js';
 import { mqttBrokerResource, mqttGatewayResource } from './options.js';
 
 type Options = Record<string, unknown>;
@@ -113,11 +113,11 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
   const withFiles = async (options: Options, written: readonly unknown[]): Promise<Options> => {
     const result = { ...(await withPath(options, 'aclFile')) };
     const itemOf = (field: string, index: number): readonly unknown[] =>
-      written.map((all) => [readSpelt(all, field)].flat()[index]);
+      written.map((all) => [readAnySpelling(all, field)].flat()[index]);
     if (Array.isArray(options['logins'])) {
       const logins: Options[] = [...options['logins']];
       for (const [index, login] of logins.entries()) {
-        const [content, typed] = itemOf('logins', index).map((one) => readSpelt(one, 'secret'));
+        const [content, typed] = itemOf('logins', index).map((one) => readAnySpelling(one, 'secret'));
         // Tokens are signed with the whole file, including its trailing line break.
         logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
       }

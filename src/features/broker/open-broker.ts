@@ -11,8 +11,8 @@ import { createBrokerDevices } from './devices/broker-devices.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import { showBrokerListener } from './devices/shown-listeners.js';
 import type { NetworkComponent } from '../devices/api/device.js';
-import { concernsOf } from '../../host/concerns.js';
-import { copiesOf } from '../../host/copies.js';
+import { healthOf } from '../../host/concerns.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import type { HostNode } from '../../host/host-node.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
@@ -82,9 +82,9 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     packetBytesMax,
     counters,
     acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
-    concerns: concernsOf(node),
+    concerns: healthOf(node),
     otherNodes: otherNodesOf(node),
-    copies: copiesOf(node),
+    copies: replicationFactorOf(node),
     durablePublisher: durablePublisherOf(node),
     gate,
     users,

@@ -4,11 +4,19 @@ import { textToTime, timeFromNow } from '../../base/date-text.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { follow } from '../../host/operations/ask-nodes.js';
-import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having } from '../../config/kinds.js';
-import { byMethod, findLacking } from '../../host/capabilities.js';
-import { defineCommand, defineGroup, type Work } from '../../host/commands/command.js';
-import { anyText, flag, optional, required, toggle, unchecked, whole } from '../../host/operations/inputs.js';
+import { byMethod, findMissingCapability } from '../../host/capabilities.js';
+import { defineCommand, defineGroup, type CommandRuntime } from '../../host/commands/command.js';
+import {
+  anyText,
+  flag,
+  optional,
+  required,
+  toggle,
+  unchecked,
+  nonNegativeInteger,
+} from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
@@ -159,7 +167,7 @@ export const operations = [
   defineOperation({
     ...manage,
     summary: 'disconnect clients and refuse them on all nodes',
-    input: fields({ ...target, untilMs: optional('the end, in milliseconds since 1970', whole), reason }),
+    input: fields({ ...target, untilMs: optional('the end, in milliseconds since 1970', nonNegativeInteger), reason }),
     wire: deny,
     http: 'POST /api/clients/deny',
     audit: ['by', 'value'],
@@ -282,7 +290,7 @@ async function findRebalancer(
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[]> {
   const all = await instances();
-  const [old] = findLacking(all, byMethod('rebalance'));
+  const [old] = findMissingCapability(all, byMethod('rebalance'));
   const nodes = all.map(({ node }) => node).toSorted();
   if (old === undefined) return nodes.slice(0, 1);
   const text = `node ${old} runs a release that cannot rebalance clients; upgrade all brokers first`;
@@ -298,7 +306,10 @@ function listOptions({ options }: OperationRequest): ReturnType<typeof options> 
 }
 
 /** Omits the payload of each message whose topic the caller has no permission to subscribe to. */
-async function* hidePayloads(messages: AsyncIterable<ShownRetained>, caller: RightHolder): AsyncIterable<RetainedRow> {
+async function* hidePayloads(
+  messages: AsyncIterable<ShownRetained>,
+  caller: PermissionHolder,
+): AsyncIterable<RetainedRow> {
   for await (const message of messages) {
     const { topic, qos } = message;
     const busTopic = findBusTopic(topic);
@@ -322,7 +333,7 @@ function findEnd({ forMs, until }: { readonly forMs?: number; readonly until?: s
   );
 }
 
-function printChange({ print, terminal }: Work, what: string, rule: DenyRule, { missing }: DenyReport): void {
+function printChange({ print, terminal }: CommandRuntime, what: string, rule: DenyRule, { missing }: DenyReport): void {
   print({ ...rule, missing }, `${what} ${denyRuleToLine(rule)}`);
   if (missing.length === 0) return;
   terminal.note(`not confirmed by ${missing.join(', ')}; they get the change when they can be reached`);

@@ -1,6 +1,6 @@
 import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
 import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
@@ -47,7 +47,7 @@ function findRefusalText(code: number): string {
   if (code === codes.quota) {
     return 'it is at subscriptionsMax or the quota filtersMax, or the heap of the node is short';
   }
-  return findReasonText(code) ?? `0x${code.toString(16)}`;
+  return findReasonString(code) ?? `0x${code.toString(16)}`;
 }
 
 /**

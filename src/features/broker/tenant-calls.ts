@@ -1,4 +1,4 @@
-import { findOwnName, mqttRootOf, toOwnText } from '../../base/tenant-names.js';
+import { findOwnName, mqttRootOf, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { ShownClient, ShownRetained } from './admin-rows.js';
 
@@ -17,11 +17,11 @@ export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
   output: (client, tenant) => {
     const clientId = findOwnName(tenant, client.clientId);
     if (clientId === undefined) return undefined;
-    const subscriptions = client.subscriptions.map((filter) => toOwnText(tenant, filter));
+    const subscriptions = client.subscriptions.map((filter) => stripTenantPrefixes(tenant, filter));
     const reports = client.reports?.map((one) => ({
       ...one,
-      why: toOwnText(tenant, one.why),
-      ...(one.topic !== undefined && { topic: toOwnText(tenant, one.topic) }),
+      why: stripTenantPrefixes(tenant, one.why),
+      ...(one.topic !== undefined && { topic: stripTenantPrefixes(tenant, one.topic) }),
     }));
     return { ...client, clientId, subscriptions, ...(reports && { reports }) };
   },

@@ -1,9 +1,9 @@
-import { isOfOtherCluster, viaHeader } from '../../cluster/access/system-names.js';
+import { isFromOtherCluster, viaHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
-import { HeldWorks } from '../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../base/time/held-works.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { shareOfHeap } from '../../base/heap-table.js';
 import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
@@ -20,7 +20,7 @@ export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
 
 /**
  * Limit of the buffered payloads that are already encoded. At this size, further events from edges are refused. At
- * twice this size, `HeldWorks` runs everything synchronously.
+ * twice this size, `OrderedTaskQueue` runs everything synchronously.
  */
 const readyBytesMax = 33_554_432;
 /** Approximate memory of a waiting event, without its payload. */
@@ -62,7 +62,7 @@ type Take = (message: Message) => void;
  */
 export class WaitingEvents {
   readonly #deps: WaitingEventsDeps;
-  readonly #works: HeldWorks;
+  readonly #works: OrderedTaskQueue;
   /** The last waiting event of each topic. `#lastOfPublisher` is the same for each publisher. */
   readonly #lastOfTopic = new Map<string, Waiting>();
   readonly #lastOfPublisher = new Map<string, Waiting>();
@@ -77,7 +77,7 @@ export class WaitingEvents {
 
   constructor(deps: WaitingEventsDeps) {
     this.#deps = deps;
-    this.#works = new HeldWorks(new SliceQueue(deps.clock));
+    this.#works = new OrderedTaskQueue(new SliceQueue(deps.clock));
   }
 
   /** Whether an event must go through `add`. */
@@ -97,7 +97,7 @@ export class WaitingEvents {
     if (refusal !== undefined) return refusal;
     const kind = isLong(event) ? 'long' : 'ready';
     const bytesMax = kind === 'long' ? shareOfHeap('longEventsOfEdges', readHeapLimit()) : readyBytesMax;
-    if (!isOfOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
+    if (!isFromOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
     const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWait));
     this.#refusals.set(event, refused);
     return refused;
@@ -194,7 +194,7 @@ const tooManyWait = 'too many messages of edges wait for the JSON of long values
 function isLong(event: BusEvent): boolean {
   const { value } = event;
   return (
-    typeof value === 'object' && !(value instanceof Uint8Array) && isOfOtherCluster(event) && isLongToStringify(value)
+    typeof value === 'object' && !(value instanceof Uint8Array) && isFromOtherCluster(event) && isLongToStringify(value)
   );
 }
 

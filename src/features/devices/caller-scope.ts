@@ -1,8 +1,8 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import { findTenant } from '../../base/tenant-names.js';
-import { ask, follow, requireService } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, requireService } from '../../host/operations/ask-nodes.js';
 import { type Live, liveItems } from '../../host/operations/live.js';
-import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
+import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import type { DeviceFilter } from './api.js';
 import { markUnsent } from './directory/command-outcome.js';
@@ -13,7 +13,7 @@ import { markUnsent } from './directory/command-outcome.js';
 export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
 
 /** Adds the caller's scope to an input, and overrides any scope that it already has. */
-export function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Input> {
+export function inScope<Input>(input: Input, { deviceScope }: Requester): Scoped<Input> {
   return { ...input, scope: deviceScope };
 }
 
@@ -25,7 +25,7 @@ export function callInScope<Input, Output>(input: Input, request: RelayRequest<I
 /** Omits the products of the tenants in which the caller's scope has no devices. */
 export function productsInScope<Model extends { readonly name: string }>(
   models: readonly Model[],
-  { deviceScope }: Asker,
+  { deviceScope }: Requester,
 ): readonly Model[] {
   if (deviceScope === undefined || deviceScope.includes('*')) return models;
   const tenants = new Set([undefined, ...deviceScope.map(findTenant)]);
@@ -35,7 +35,7 @@ export function productsInScope<Model extends { readonly name: string }>(
 /** Parses labels given as `name=value`, and adds the caller's scope. */
 export function toFilter<Input extends { readonly label?: readonly string[] }>(
   { label, ...rest }: Input,
-  asker: Asker,
+  asker: Requester,
 ): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
   const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
   if (given?.some(({ length }) => length < 2) === true) {
@@ -54,7 +54,7 @@ export function askForCommand<W extends Wire>(
   input: WireInput<W>,
 ): Promise<WireOutput<W>> {
   const timeoutMs = Number(readField(input, 'timeoutMs') ?? 10_000) + 5000;
-  return markUnsent(ask(node.rpc, wire, input, { timeoutMs, headers: { 'scalebus-user': caller.name } }));
+  return markUnsent(callWire(node.rpc, wire, input, { timeoutMs, headers: { 'scalebus-user': caller.name } }));
 }
 
 /** Follows a stream method, and fails when the caller loses the permission or its scope changes. */

@@ -1,5 +1,5 @@
 import { closeOnUnsubscribe } from '../../base/closable-items.js';
-import { callLater } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/call-later.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
 import { placement } from '../../state/placement/feature.js';
@@ -39,9 +39,9 @@ export const devices = defineFeature({
 function createApi(host: FeatureHost): Devices {
   const load = (): Promise<Devices> => loadDevices(host);
   return {
-    ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'cancel', 'read']),
-    ...callLater(load, ['history', 'log', 'rotate', 'rotateProduct']),
-    ...callLater(load, ['want', 'unwant', 'wanted', 'tryPut']),
+    ...createLazyMethods(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'cancel', 'read']),
+    ...createLazyMethods(load, ['history', 'log', 'rotate', 'rotateProduct']),
+    ...createLazyMethods(load, ['want', 'unwant', 'wanted', 'tryPut']),
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);

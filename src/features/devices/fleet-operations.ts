@@ -5,8 +5,8 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
 import { toClusterName } from '../../base/tenant-names.js';
 import { nextTurn } from '../../base/time/waiting.js';
-import { askEach, nodesOf } from '../../host/operations/ask-nodes.js';
-import { names, optional, whole } from '../../host/operations/inputs.js';
+import { callEachNode, nodesOf } from '../../host/operations/ask-nodes.js';
+import { names, optional, nonNegativeInteger } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page } from '../../host/operations/paging.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
@@ -80,7 +80,7 @@ export function createFleetOperations({ list, read }: TableWires) {
         search: optional('a part of the name or of the display name'),
         property: optional(`properties that come first among the ${valuesMax} values of a device`, names),
         after: page.after,
-        limit: optional(`maximum number of rows, up to ${rowsMax}; ${usualRows} by default`, whole),
+        limit: optional(`maximum number of rows, up to ${rowsMax}; ${usualRows} by default`, nonNegativeInteger),
       }),
       tenants: 'by-view',
       http: 'GET /api/devices/table',
@@ -108,7 +108,7 @@ export function createFleetOperations({ list, read }: TableWires) {
       tenants: { input: unchanged, output: (own) => ({ listeners: own.listeners }) },
       http: 'GET /api/devices/listeners',
       answer: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
-        const { answers } = await askEach(rpc, listeners, undefined, { ...options(), timeoutMs: readMs });
+        const { answers } = await callEachNode(rpc, listeners, undefined, { ...options(), timeoutMs: readMs });
         return {
           listeners: answers.flatMap(({ node, answer: { listeners: own, ...rest } }) =>
             own.map((one) => ({ ...one, ...rest, node })),

@@ -1,5 +1,5 @@
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import { isHeardLate } from '../../cluster/access/revocations.js';
+import { isReceivedLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../base/assert.js';
 import { ValueLog } from './directory/backups/value-log.js';
@@ -11,7 +11,7 @@ import { EndedLogins } from './directory/ended-logins.js';
 import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.js';
 import { createDirectoryBudget } from './directory/directory-budget.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { checkUsable } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
@@ -71,7 +71,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     placement,
     slots,
     usage: usageOf(node),
-    isStrict: copiesOf(node) !== undefined,
+    isStrict: replicationFactorOf(node) !== undefined,
     secrets,
     node,
     durable,
@@ -225,7 +225,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
         if (atMs !== undefined) ended.add({ name, reason, atMs, ...(overlap && { overlap }) });
         if (overlap !== undefined) return host.overlaps.add(overlap);
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
-        const isLate = atMs !== undefined && isHeardLate(atMs, node.parts.clock.wallMs());
+        const isLate = atMs !== undefined && isReceivedLate(atMs, node.parts.clock.wallMs());
         const late = isLate ? { atMs, isCheckedHere: false } : undefined;
         deviceRevocationsOf(node).revoke(name, {
           why: `its device ${reason}`,

@@ -1,5 +1,5 @@
 import { readField } from '../../base/errors.js';
-import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { DeviceEntry, DeviceLogEntry, DevicePage, DeviceQuery, DeviceStatus } from './api.js';
 import type { ProductModel } from './api/product.js';
@@ -56,7 +56,7 @@ export function findOwnRow<Row extends Pick<DeviceStatus, 'device'>>(row: Row, t
   if (device === undefined) return undefined;
   const texts = ['parent', 'via', 'message'].flatMap((field) => {
     const text = readField(row, field);
-    return typeof text === 'string' ? [[field, toOwnText(tenant, text)]] : [];
+    return typeof text === 'string' ? [[field, stripTenantPrefixes(tenant, text)]] : [];
   });
   return { ...row, ...Object.fromEntries(texts), device };
 }
@@ -69,7 +69,7 @@ export function toOwnPage({ devices, next }: DevicePage, tenant: string): Device
 
 /** Translates the log of a device to the tenant's own names. */
 export function toOwnLog(entries: readonly DeviceLogEntry[], tenant: string): readonly DeviceLogEntry[] {
-  return entries.map((entry) => ({ ...entry, text: toOwnText(tenant, entry.text) }));
+  return entries.map((entry) => ({ ...entry, text: stripTenantPrefixes(tenant, entry.text) }));
 }
 
 /** The tenant translation of `products`, which returns only the tenant's products. */

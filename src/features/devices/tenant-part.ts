@@ -1,6 +1,6 @@
 import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { devicesSort, type TenantPart, type TenantSearch } from '../../host/tenant-part.js';
+import { devicesItemType, type TenantPart, type TenantSearch } from '../../host/tenant-part.js';
 import { doubtUnowned } from '../../state/placement/api/role-remains.js';
 import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
 import { devicesRef, loadDevices } from './api/directory.js';
@@ -46,7 +46,7 @@ async function searchRecords({ parts }: FeatureHost, devices: NodeDevices, searc
     await records.walk(slot, (name, { hasEntry, hasKept }) => {
       const tenant = findTenant(name);
       if (search.includes(tenant) && (hasEntry || hasKept || hasContent(name))) {
-        search.own(devicesSort, tenant, () => remove(name));
+        search.own(devicesItemType, tenant, () => remove(name));
       }
     });
   }

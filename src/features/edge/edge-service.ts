@@ -4,7 +4,7 @@ import { tableLimits } from '../../cluster/table/machine/table-limits.js';
 import { onAbort } from '../../base/abort-listener.js';
 import type { CancelToken } from '../../base/cancel.js';
 import { ClusterError } from '../../base/errors.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import { askLeader } from './ask-leader.js';
@@ -67,7 +67,7 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
-  const concerns = concernsOf(host);
+  const concerns = healthOf(host);
   const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);

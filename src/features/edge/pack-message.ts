@@ -3,7 +3,7 @@ import { toHeapBytes } from '../../base/heap-bytes.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { withPackedPart } from '../../io/codec/packed-parts.js';
-import { noteDecodedSize } from '../../io/codec/sliced-reader.js';
+import { setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js';
 
 /**
@@ -16,7 +16,7 @@ export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void
   const packed = value === undefined ? undefined : yield* (hasRecords ? packInSlices : packPlainInSlices)(value);
   if (packed === undefined) return;
   // Record the size, so that the edge's quota check does not encode the value again.
-  noteDecodedSize(value, packed.plainBytes);
+  setDecodedSize(value, packed.plainBytes);
   yield* rememberBytes(value, packed.bytes, false);
   withPackedPart(message, value, packed.bytes);
   yield;

@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import { LimitedLog } from '../../base/limited-log.js';
 import { SliceQueue } from '../../base/time/slices.js';
 import { shareOfHeap } from '../../base/heap-table.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { usageOf } from '../../host/node-usage.js';
 import type { LaneCodec } from '../../io/codec/api.js';
@@ -89,7 +89,7 @@ function createReport(host: FeatureHost<object>): (screened: Screened, delivery:
     const fields = { edge, stream, count, topic, why: fault, todo: remedy };
     log.warn('records of an edge were left out, because this hub cannot decode them or they are too large', fields);
     const message = `a record on ${topic} was left out: ${fault}`;
-    concernsOf(host).raise({
+    healthOf(host).raise({
       check: 'edge',
       kind: 'lost',
       subject: `records of edge ${edge} in stream ${stream}`,

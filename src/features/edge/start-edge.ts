@@ -2,7 +2,7 @@ import { PushQueue } from '../../base/collections/push-queue.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError } from '../../base/errors.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
@@ -61,7 +61,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     clock,
     random: random.fork('edge'),
     logger,
-    concerns: concernsOf(host),
+    concerns: healthOf(host),
     metrics,
     compressor,
   });

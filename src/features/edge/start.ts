@@ -1,5 +1,5 @@
 import type { Access } from '../../cluster/access/api.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamInfo } from '../../state/streams/api.js';
@@ -47,7 +47,7 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
       const streams = getStreams();
       const { local } = streams;
       followAccounts(host, () => serveEdges(host, streams, paths, codec));
-      const concerns = concernsOf(host);
+      const concerns = healthOf(host);
       collections = local && new Collections({ streams, local, paths, hub: port, clock, logger, concerns });
       agent = options.edge && startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
       local?.showTransfers((stream) => describeTransfers(stream, agent, collections));

@@ -1,10 +1,10 @@
 import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 
 /** Destinations to which a stoppage is reported. */
 export interface StoppageParts {
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly logger: Logger;
 }
 

@@ -1,6 +1,6 @@
 import type { EventBus } from '../../cluster/bus/event-bus.js';
 import type { Clock } from '../../base/clock.js';
-import { findTopicFault } from '../../base/topic.js';
+import { findTopicError } from '../../base/topic.js';
 import type { TopicGroups } from './live-link.js';
 
 /**
@@ -11,7 +11,7 @@ export function createGroupFinder(bus: Pick<EventBus, 'explain'>, clock: Clock):
   const known = new Map<string, TopicGroups>();
   const find = (topic: string): TopicGroups => {
     // A broadcast has a pattern in place of its topic.
-    if (findTopicFault(topic) !== undefined) return { subscribing: [], responding: [] };
+    if (findTopicError(topic) !== undefined) return { subscribing: [], responding: [] };
     const { groups, responders } = bus.explain(topic);
     const served = groups.filter(({ members }) => members.some(({ usable }) => usable));
     return { subscribing: served.map(({ name }) => name), responding: responders.flatMap((one) => one.groups) };

@@ -1,5 +1,5 @@
 import { must } from '../../base/assert.js';
-import { callLater } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/call-later.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
 import { registry } from '../../state/registry/feature.js';
@@ -44,7 +44,7 @@ export const files = defineFeature({
 
 function serveStore(host: FilesHost): void {
   if (host.stopRequested.cancelled) return;
-  const handlers = callLater(
+  const handlers = createLazyMethods(
     async () => (await host.use(filesRef)).store,
     ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],
   );
@@ -53,14 +53,14 @@ function serveStore(host: FilesHost): void {
 }
 
 function serveSpace(host: FilesHost): void {
-  const handlers = callLater(async () => (await host.use(filesRef)).claims, ['claim', 'release']);
+  const handlers = createLazyMethods(async () => (await host.use(filesRef)).claims, ['claim', 'release']);
   host.clusterParts.rpc.register(fileSpaceContract, handlers, { id: 'node' });
 }
 
 function serveHubCopies(host: FilesHost): void {
   const { rpc } = host.clusterParts;
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
-  rpc.register(hubCopiesContract, callLater(load, ['open', 'part']), { id: 'node' });
+  rpc.register(hubCopiesContract, createLazyMethods(load, ['open', 'part']), { id: 'node' });
   if (host.storage !== undefined) serveSpace(host);
   hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { Files } from './api.js';
 import { type FilesCaller, persistBriefly } from './files-caller.js';
@@ -15,7 +15,7 @@ export function createFilesClient(node: FeatureHost): Files {
     const nodes = nodesOf(node.rpc, filesService);
     // `details` distinguishes a cluster that cannot store files from one that is temporarily unavailable.
     if (nodes.length === 0) throw new ClusterError('unavailable', filesService.absent.text, { details: 'absent' });
-    return ask(node.rpc, wire, input, { ...options, ...(nodes.includes(node.name) && { node: node.name }) });
+    return callWire(node.rpc, wire, input, { ...options, ...(nodes.includes(node.name) && { node: node.name }) });
   };
   const caller = (signal?: AbortSignal): FilesCaller => ({ call, clock: node.parts.clock, signal });
   const load = async (): Promise<RunningFiles> => {

@@ -1,7 +1,7 @@
 import type { Field } from '../../config/field.js';
 import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.js';
 import { toOwnName } from '../../base/tenant-names.js';
-import { anyText, flag, optional, required, whole } from '../../host/operations/inputs.js';
+import { anyText, flag, optional, required, nonNegativeInteger } from '../../host/operations/inputs.js';
 import { callBytesMax } from './wires.js';
 
 /** Valid file names. They need no escaping in a URL, and cannot refer to anything outside a directory. */
@@ -36,19 +36,19 @@ export const addressInputs = createInputs(anyText, anyText);
 function createInputs(nameText: Field<string, string>, uploadText: Field<string, string>) {
   const name = required('the name of the file', nameText);
   const upload = required('the id that begin has given', uploadText);
-  const place = { name, upload, offset: required('the place of the first byte in the file', whole) };
+  const place = { name, upload, offset: required('the place of the first byte in the file', nonNegativeInteger) };
   return {
     list: fields({ prefix: optional('only names that begin with this', text({ min: 0, max: 250 })) }),
     name: fields({ name }),
     read: fields({
       name,
       sha256: optional('fail if the file has another content', sha256Field),
-      offset: optional('the first byte; 0 by default', whole),
+      offset: optional('the first byte; 0 by default', nonNegativeInteger),
       length: optional(`maximum number of bytes, up to ${callBytesMax}`, count({ max: callBytesMax })),
     }),
     begin: fields({
       name,
-      size: optional('the size of the file', whole),
+      size: optional('the size of the file', nonNegativeInteger),
       sha256: optional('refuse other content', sha256Field),
       resume: optional('resume an upload of this name and sha256, and keep this one for an hour', boolean()),
     }),
@@ -60,7 +60,7 @@ function createInputs(nameText: Field<string, string>, uploadText: Field<string,
     finish: fields({
       name,
       upload,
-      size: required('the size of the file', whole),
+      size: required('the size of the file', nonNegativeInteger),
       sha256: optional('refuse other content', sha256Field),
     }),
     abort: fields({ name, upload }),

@@ -1,4 +1,4 @@
-import { usualFileBytes } from '../../cluster/access/tenant.js';
+import { defaultFileBytes } from '../../cluster/access/tenant.js';
 import { ClusterError } from '../../base/errors.js';
 import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -83,5 +83,5 @@ function findQuotas({ options, parts }: FilesHost, name: string): Quotas {
   if (owner === undefined) return { cluster, tenant: undefined };
   const tenant = parts.access.findTenant(owner);
   if (tenant === undefined) throw new ClusterError('not-found', `this node does not run tenant/${owner}`);
-  return { cluster, tenant: { bytesMax: tenant.fileBytesMax ?? usualFileBytes, countMax: tenantCountMax } };
+  return { cluster, tenant: { bytesMax: tenant.fileBytesMax ?? defaultFileBytes, countMax: tenantCountMax } };
 }

@@ -1,4 +1,4 @@
-import { type Tenant, usualFileBytes } from '../../cluster/access/tenant.js';
+import { type Tenant, defaultFileBytes } from '../../cluster/access/tenant.js';
 import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { QuotaUse } from '../../host/tenant-part.js';
@@ -8,7 +8,7 @@ import { filesRef } from './files-ref.js';
 
 /** Reports how much of its `fileMax` quota a tenant's files and uploads use. */
 export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse> {
-  return async ({ name, fileBytesMax: limit = usualFileBytes }) => {
+  return async ({ name, fileBytesMax: limit = defaultFileBytes }) => {
     const quota = { quota: 'fileMax', unit: 'bytes', limit, used: 0 } as const;
     if ((await host.api(registry).children(catalogRoot)).length === 0) return quota;
     const { files, pending } = await (await host.use(filesRef)).catalog.list();

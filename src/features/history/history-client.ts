@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.js';
 import type { HostNode } from '../../host/host-node.js';
-import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { History } from './api.js';
@@ -25,7 +25,7 @@ export function createHistoryClient(node: HostNode): History {
     timeoutMs = questionMs,
   ): Promise<WireOutput<W>> => {
     const options = { ...place(signal), timeoutMs };
-    return ask(node.rpc, wire, input, options);
+    return callWire(node.rpc, wire, input, options);
   };
   return {
     list: () => call(wires.list, undefined),
@@ -41,7 +41,7 @@ export function createHistoryClient(node: HostNode): History {
     remove: (device) => call(wires.remove, { device }),
     removeRange: async (range) => call(wires.removeRange, ...split(range), compactMs),
     move: async (move) => call(wires.move, ...split(move), compactMs),
-    compact: async () => ask(node.rpc, wires.compact, undefined, { ...place(), timeoutMs: compactMs }),
+    compact: async () => callWire(node.rpc, wires.compact, undefined, { ...place(), timeoutMs: compactMs }),
   };
 }
 

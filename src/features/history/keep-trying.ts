@@ -3,7 +3,7 @@ import { errorText, readField, withoutCode } from '../../base/errors.js';
 import { isTransient } from '../../base/failures.js';
 import type { Backoff } from '../../base/time/backoff.js';
 import { retryWhile } from '../../base/time/retry.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 
 /** Handle of a start that is retried until it succeeds. */
@@ -35,7 +35,7 @@ export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying 
     }
     reported = message;
     logger.error(message, { error });
-    clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
+    clear = healthOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
   };
   const ended = retryWhile(
     clock,

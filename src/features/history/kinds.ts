@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { findTenant, toOwnName } from '../../base/tenant-names.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
-import type { DataLoss, DocumentKind, KeptLimits, ResourceKind } from '../../host/resource-kind.js';
+import type { DataLoss, DocumentKind, RetentionLimits, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { streams } from '../../state/streams/feature.js';
 import { usualQueueSize } from '../bridges/api/queue-size.js';
@@ -63,7 +63,7 @@ export const documentKinds: Record<string, DocumentKind> = {
   },
 };
 
-function findLoss(before: KeptLimits, after: HistoryDefinition): DataLoss {
+function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
   return limitsToLoss(before, toLimits(after), {
     keepMs: (limit) => `readings, events and alarms older than ${durationToText(limit)}`,
     ...(!after.database && {
@@ -75,7 +75,7 @@ function findLoss(before: KeptLimits, after: HistoryDefinition): DataLoss {
   });
 }
 
-function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): KeptLimits {
+function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
   const { bytes = findSizeBytes(usualQueueSize), whenFull } = database?.queue ?? {};
   return { keepMs, keepSummariesMs, bytes: database === undefined || whenFull === 'refuse' ? undefined : bytes };
 }

@@ -1,7 +1,7 @@
 /** Compatibility with nodes up to release 23bcc59, which have no history. */
 import type { Unlisten } from '../../base/listeners.js';
-import { byTag, findLacking } from '../../host/capabilities.js';
-import { concernsOf } from '../../host/concerns.js';
+import { byTag, findMissingCapability } from '../../host/capabilities.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { historyTag } from './api/legacy-tag.js';
 
@@ -10,7 +10,7 @@ import { historyTag } from './api/legacy-tag.js';
  */
 export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[] {
   // Use `clusterParts.rpc`, because a history starts before its node runs, and `node.rpc` throws until then.
-  return findLacking(clusterParts.rpc.instances(historyTag.service), byTag(historyTag.name)).toSorted();
+  return findMissingCapability(clusterParts.rpc.instances(historyTag.service), byTag(historyTag.name)).toSorted();
 }
 
 /** Describes what a history is missing because of these nodes. */
@@ -32,7 +32,7 @@ export function watchOlderNodes(node: FeatureHost): Unlisten {
     if (older.length === 0) return;
     const [message, remedy] = [olderNodesToText(older), 'upgrade these nodes'];
     node.parts.logger.warn(`${message}; ${remedy}`);
-    clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history and earlier releases', message, remedy });
+    clear = healthOf(node).raise({ kind: 'at-risk', subject: 'history and earlier releases', message, remedy });
   };
   const unlisten = node.clusterParts.rpc.listen(({ instance }) =>
     instance.service.name === historyTag.service ? look() : undefined,

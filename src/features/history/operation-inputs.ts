@@ -5,7 +5,7 @@ import { isLongInteger } from '../../base/parse-json.js';
 import { hasFields } from '../../base/value-paths.js';
 import { readPairs } from '../../host/commands/read-pairs.js';
 import {
-  aboveZero,
+  positiveInteger,
   anyText,
   flag,
   instant,
@@ -14,7 +14,7 @@ import {
   toggle,
   unchecked,
 } from '../../host/operations/inputs.js';
-import type { Asker, RightHolder } from '../../host/operations/operation-request.js';
+import type { Requester, PermissionHolder } from '../../host/operations/operation-request.js';
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { isLong, isTooHeavy } from './intake/reading-limits.js';
 import { aggregateNames, entryKinds, fills } from './query/questions.js';
@@ -151,7 +151,7 @@ export function toMove<Input extends { readonly meter?: readonly string[] }>({
 /** The inputs of a page. */
 export const pageInputs = {
   after: optional('next of the page before'),
-  limit: optional('maximum number of items, up to 10000; 1000 by default', aboveZero),
+  limit: optional('maximum number of items, up to 10000; 1000 by default', positiveInteger),
 };
 
 interface Repeated {
@@ -183,7 +183,7 @@ export function toQuestion<Input extends Repeated>(
 }
 
 /** Sets the scope of an input to the devices that the caller may access. A scope in the input itself is overwritten. */
-export function inScope<Input>(input: Input, { deviceScope }: Asker): Input & Asked<object> {
+export function inScope<Input>(input: Input, { deviceScope }: Requester): Input & Asked<object> {
   return { ...input, scope: deviceScope };
 }
 
@@ -192,7 +192,7 @@ export function inScope<Input>(input: Input, { deviceScope }: Asker): Input & As
  */
 export function withAllowedKinds<Input extends { readonly kinds?: readonly HistoryEntryKind[] }>(
   input: Input,
-  caller: RightHolder,
+  caller: PermissionHolder,
 ): Input {
   if (caller.allows('view', 'alarms')) return input;
   const { kinds = entryKinds.filter((kind) => kind !== 'alarm') } = input;

@@ -1,5 +1,5 @@
 import { boolean, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup, type NodeWork } from '../../host/commands/command.js';
+import { defineCommand, defineGroup, type NodeCommandRuntime } from '../../host/commands/command.js';
 import { ClusterError } from '../../base/errors.js';
 import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.js';
@@ -330,6 +330,6 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
 }
 
 /** Returns the timeout of a command: a longer default than other commands have, unless `--timeout` is given. */
-function timeoutOf({ typed, timeoutMs }: NodeWork, usualMs: number): number {
+function timeoutOf({ typed, timeoutMs }: NodeCommandRuntime, usualMs: number): number {
   return typed.some((one) => one.flag === 'timeout') ? timeoutMs : usualMs;
 }

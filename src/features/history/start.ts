@@ -1,4 +1,4 @@
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
@@ -40,7 +40,8 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   const starting = definition && keepTrying(host, () => histories.run(definition));
   // Do not wait with replication, which needs the registry and other nodes. They are available only after this node has
   // started.
-  if (starting && copiesOf(host) === undefined) await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
+  if (starting && replicationFactorOf(host) === undefined)
+    await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
   return {
     histories,
     stop: async () => {

@@ -1,7 +1,7 @@
 import { readField } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
-import { findOwnName, toClusterName, toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { findOwnName, toClusterName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { DeviceName } from '../devices/api.js';
 import type {
@@ -56,7 +56,8 @@ export function toOwnEntries(page: HistoryPage<HistoryEntry>, tenant: string): H
   const items = page.items.flatMap((entry) => {
     const device = entry.device === '' ? '' : findOwnName(tenant, entry.device);
     if (device === undefined) return [];
-    const value: unknown = entry.kind === 'event' ? entry.value : JSON.parse(toOwnText(tenant, toJson(entry.value)));
+    const value: unknown =
+      entry.kind === 'event' ? entry.value : JSON.parse(stripTenantPrefixes(tenant, toJson(entry.value)));
     return [{ ...entry, device, name: findOwnName(tenant, entry.name) ?? entry.name, value }];
   });
   return { ...toOwnNotes(page, tenant), items };
@@ -80,7 +81,7 @@ export const writeOfTenant: TenantCall<Asked<WriteRequest>, WriteResult> = {
   }),
   output: ({ points, faults }, tenant) => ({
     points,
-    faults: faults.map(({ index, message }) => ({ index, message: toOwnText(tenant, message) })),
+    faults: faults.map(({ index, message }) => ({ index, message: stripTenantPrefixes(tenant, message) })),
   }),
 };
 
@@ -109,7 +110,7 @@ function toClusterCaller<Input extends Asked<object>>(given: Input, tenant: stri
 }
 
 function toOwnNotes<Answer extends HistoryCompleteness>(answer: Answer, tenant: string): Answer {
-  return { ...answer, ...(answer.notes && { notes: answer.notes.map((note) => toOwnText(tenant, note)) }) };
+  return { ...answer, ...(answer.notes && { notes: answer.notes.map((note) => stripTenantPrefixes(tenant, note)) }) };
 }
 
 function toList<Item>(option: string, given: readonly Item[]): readonly Item[] {

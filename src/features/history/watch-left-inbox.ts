@@ -1,7 +1,7 @@
 import type { CancelTimer } from '../../base/clock.js';
 import { partitionName } from '../../base/partition.js';
 import { onGrid } from '../../base/time/grid.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { nodeHistoryName } from './options.js';
@@ -27,7 +27,7 @@ export function watchLeftInbox(host: FeatureHost): void {
     if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)) {
       return clear?.();
     }
-    clear = concernsOf(host).raise({
+    clear = healthOf(host).raise({
       kind: 'stopped',
       subject: `stream ${inbox}`,
       message:

@@ -12,7 +12,7 @@ import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
 import { emptyBytes } from '../../base/bytes.js';
 import { after } from '../../base/clock.js';
-import { findDataFault, isPlainObject } from '../../base/data.js';
+import { findDataError, isPlainObject } from '../../base/data.js';
 import { readErrorBody, writeErrorBody } from '../../base/error-body.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
@@ -93,7 +93,7 @@ export class KeptAnswers {
     this.#log = new LimitedLog(parts.logger, parts.clock, 1);
   }
 
-  /** Replays the stored response of a call, or runs its handler and stores the response. Implements `AnswerStore`. */
+  /** Replays the stored response of a call, or runs its handler and stores the response. Implements `ResponseStore`. */
   async respond(call: KeyedCall): Promise<unknown> {
     const attempt = this.#createAttempt(call);
     const { signal } = call.context;
@@ -251,7 +251,7 @@ export class KeptAnswers {
  * fields could hide a difference, so it must have `toJSON` or a registered class.
  */
 function toComparable(input: unknown): unknown {
-  const fault = findDataFault(input, (one) =>
+  const fault = findDataError(input, (one) =>
     hasToJson(one) || findClassOf(one) !== undefined ? encodeInstance(one) : one,
   );
   if (fault === undefined) return toEncodable(input);

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { callLater } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/call-later.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
@@ -17,7 +17,7 @@ export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defin
   load: () => import('./start.js'),
   operations: () => import('./operations.js'),
   api: (host): Jobs => ({
-    ...callLater(
+    ...createLazyMethods(
       (): Promise<Jobs> => host.use(jobs),
       ['start', 'startMany', 'status', 'wait', 'list', 'cancel', 'retry'],
     ),

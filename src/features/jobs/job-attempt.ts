@@ -1,4 +1,4 @@
-import { toTexts } from '../../cluster/rpc/context-meta.js';
+import { toStringMap } from '../../cluster/rpc/context-meta.js';
 import { retryWhile } from '../../base/time/retry.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { checkValue } from '../../cluster/rpc/serving/schema-check.js';
@@ -204,7 +204,7 @@ export class JobAttempt {
     };
     if (contexts === undefined) return this.#job.handler(run, controls);
     const limit = { signal: run.signal, remainingMs: () => Math.max(0, deadlineAt - clock.now()), isHandled: false };
-    const headers = toTexts(this.#record.headers);
+    const headers = toStringMap(this.#record.headers);
     try {
       return await contexts.handle({ kind: 'job', name, key: id, input, headers, limit }, () =>
         this.#job.handler(run, controls),

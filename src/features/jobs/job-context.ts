@@ -1,4 +1,4 @@
-import type { FaultLog } from '../../base/fault-log.js';
+import type { WarningLog } from '../../base/fault-log.js';
 import type { ActiveJobRun, ProxyRun } from './api.js';
 import type { JobContract } from './define-job.js';
 import type { JobPaths } from './job-records.js';
@@ -10,7 +10,7 @@ import type { JobsDeps } from './job-deps.js';
 /** The state and dependencies that the worker of a job shares with its attempts. */
 export interface JobContext extends JobsDeps, JobContract {
   readonly probation: Probation;
-  readonly faults: FaultLog;
+  readonly faults: WarningLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;
   readonly store: JobStore;

@@ -1,6 +1,6 @@
 import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
 import { ClusterError } from '../../base/errors.js';
-import { findJsonFault } from '../../base/json-data.js';
+import { findJsonError } from '../../base/json-data.js';
 import { toJson } from '../../base/plain-json.js';
 import { utf8Length } from '../../base/text.js';
 import { wrapInstance } from '../../io/codec/class-envelope.js';
@@ -30,7 +30,7 @@ export interface JobValue {
 export function toJobValue(what: string, value: unknown): JobValue {
   if (value === undefined) return { json: undefined };
   const data = toEncodable(value, wrapInstance);
-  if (findJsonFault(data) === undefined) return { json: parseWithin(what, JSON.stringify(data)) };
+  if (findJsonError(data) === undefined) return { json: parseWithin(what, JSON.stringify(data)) };
   const json = parseWithin(what, toJson(toEncodable(value)));
   const bytes = codec.encode(data);
   checkSize(what, bytes.length, packedBytesMax);

@@ -4,7 +4,7 @@ import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { after } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
 import { checkName } from '../../base/stored-values.js';
 import { nextTurn } from '../../base/time/waiting.js';
@@ -72,7 +72,7 @@ export class NodeJobs implements Jobs {
   /** The workers by `<worker name>/<job>`. A stopped worker stays until its registry keys are gone. */
   readonly #workers = new Map<string, JobWorker>();
   readonly #probation: Probation;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
   /** Number of proxies created so far, which makes their worker names unique. */
@@ -82,7 +82,7 @@ export class NodeJobs implements Jobs {
     this.leaders = leaders;
     this.#deps = deps;
     this.#probation = new Probation(deps.clock);
-    this.#faults = new FaultLog(deps.clock, deps.logger);
+    this.#faults = new WarningLog(deps.clock, deps.logger);
     this.#removeLags = lags.add(() => [leaders, ...this.#workers.values()].flatMap((source) => source.findLags()));
   }
 

@@ -3,7 +3,7 @@ import { textToTime } from '../../base/date-text.js';
 import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { aboveZero, flag, instant, optional, required } from '../../host/operations/inputs.js';
+import { positiveInteger, flag, instant, optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page } from '../../host/operations/paging.js';
 import { defineWire } from '../../host/operations/wire.js';
@@ -73,7 +73,7 @@ export const operations = [
     summary: 'list the jobs, or the runs of one job',
     flags: fields({
       state,
-      limit: flag('--limit <N>', 'maximum number of runs; 100 by default', aboveZero),
+      limit: flag('--limit <N>', 'maximum number of runs; 100 by default', positiveInteger),
       after: flag('--after <CURSOR>', 'continue where an earlier list ended'),
     }),
     run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {

@@ -4,7 +4,7 @@ import { ClusterError, withoutCode } from '../../base/errors.js';
 import { isThenable } from '../../base/thenable.js';
 import type { WheelEntry } from '../../base/time/timer-wheel.js';
 import { dueNowMs } from '../../base/time/cautious-time.js';
-import { noTexts, withMeta } from '../../cluster/rpc/context-meta.js';
+import { emptyStringMap, withMeta } from '../../cluster/rpc/context-meta.js';
 import type { WorkLimit } from '../../cluster/rpc/open-context.js';
 import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.js';
 import { countConversions } from '../../io/codec/data-codec.js';
@@ -159,12 +159,12 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return this.#invoke(run, this.#toCall(callKinds.timer, due), Infinity);
   }
 
-  #toCall(kind: number, { method, input, meta = noTexts }: PlannedCall): ObjectCall {
+  #toCall(kind: number, { method, input, meta = emptyStringMap }: PlannedCall): ObjectCall {
     return {
       kind,
       name: method,
       input: this.type.wire.readValue(input),
-      headers: withMeta(undefined, meta) ?? noTexts,
+      headers: withMeta(undefined, meta) ?? emptyStringMap,
     };
   }
 
@@ -192,7 +192,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
 
   #callMethod(method: ObjectMethod, run: MethodRun, call: ObjectCall, remainingMs: number): unknown {
     const { contexts, clock, methodMsMax, name } = this.type;
-    const { input, headers = noTexts } = call;
+    const { input, headers = emptyStringMap } = call;
     if (contexts === undefined) return method.run(run, input);
     const deadlineAt = clock.now() + Math.min(remainingMs, methodMsMax);
     const abort = new AbortController();

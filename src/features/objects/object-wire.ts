@@ -15,9 +15,9 @@
  */
 import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
-import { metaHeader, type Texts, toTexts } from '../../cluster/rpc/context-meta.js';
+import { metaHeader, type StringMap, toStringMap } from '../../cluster/rpc/context-meta.js';
 import { ClusterError } from '../../base/errors.js';
-import { RepeatedText } from '../../base/repeated-text.js';
+import { RepeatedStringReader } from '../../base/repeated-text.js';
 import type { Codec } from '../../io/codec/api.js';
 import { methodLengthMax } from './define-object.js';
 
@@ -29,7 +29,7 @@ export interface ObjectCall {
   readonly kind: number;
   readonly name: string;
   readonly input: unknown;
-  readonly headers?: Texts;
+  readonly headers?: StringMap;
 }
 
 /** A timer or a reminder. */
@@ -43,7 +43,7 @@ export interface PlannedCall {
   readonly failures: number;
   readonly input: Uint8Array;
   /** The `meta` of the context in which the timer or reminder was set. Omitted if empty. */
-  readonly meta?: Texts;
+  readonly meta?: StringMap;
 }
 
 /** The stored data of an object. */
@@ -59,7 +59,7 @@ export const nonePlanned: readonly PlannedCall[] = [];
 /** Encodes and decodes calls, responses and records. Its methods throw `invalid-value`. */
 export class ObjectWire {
   readonly #codec: Codec;
-  readonly #method = new RepeatedText();
+  readonly #method = new RepeatedStringReader();
   readonly #pool = new BytePool();
 
   constructor(codec: Codec) {
@@ -78,7 +78,7 @@ export class ObjectWire {
    * Wraps a call with headers. Only nodes with `objectHeadersCapability` can read the result; others report a missing
    * method.
    */
-  addHeaders(call: Uint8Array, headers: Texts): Uint8Array {
+  addHeaders(call: Uint8Array, headers: StringMap): Uint8Array {
     return this.writeCall(withHeadersKind, '', [headers, call]);
   }
 
@@ -86,7 +86,7 @@ export class ObjectWire {
     const call = this.#readBare(bytes);
     if (call.kind !== withHeadersKind) return call;
     const [headers, inner]: readonly unknown[] = Array.isArray(call.input) ? call.input : [];
-    if (inner instanceof Uint8Array) return { ...this.#readBare(inner), headers: toTexts(headers) };
+    if (inner instanceof Uint8Array) return { ...this.#readBare(inner), headers: toStringMap(headers) };
     throw new ClusterError('invalid-value', 'the headers of the call of an object are malformed');
   }
 
@@ -152,7 +152,7 @@ export class ObjectWire {
     if (last?.method !== '') return stored;
     const entries = this.readValue(last.input);
     const rows: readonly unknown[][] = Array.isArray(entries) ? entries.filter((row) => Array.isArray(row)) : [];
-    const byName = new Map(rows.map(([name, atMs, meta]) => [name, { atMs, meta: toTexts(meta) }]));
+    const byName = new Map(rows.map(([name, atMs, meta]) => [name, { atMs, meta: toStringMap(meta) }]));
     return stored.slice(0, -1).map((reminder) => {
       const entry = byName.get(reminder.name);
       return entry?.atMs === reminder.atMs ? Object.assign({}, reminder, { meta: entry.meta }) : reminder;

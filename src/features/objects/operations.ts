@@ -1,9 +1,9 @@
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
-import { askEach } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/ask-nodes.js';
 import { data, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup, type GuestWork } from '../../host/commands/command.js';
+import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.js';
 import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
@@ -27,7 +27,7 @@ export const operations = [
     wire: types,
     http: 'GET /api/objects',
     right: ['view', 'objects'],
-    answer: (_input, { node, options }) => askEach(node.rpc, types, undefined, options()),
+    answer: (_input, { node, options }) => callEachNode(node.rpc, types, undefined, options()),
     commands: ['objects ls'],
   }),
   defineCommand({
@@ -90,7 +90,7 @@ async function askOwner(ask: (at: { readonly node?: string }) => Promise<ObjectI
 }
 
 /** Reads the types from all nodes. A node that does not respond is reported, and the others are still shown. */
-async function readRows({ call: ask, nodesOf, terminal }: GuestWork): Promise<readonly TypeRow[]> {
+async function readRows({ call: ask, nodesOf, terminal }: GuestCommandRuntime): Promise<readonly TypeRow[]> {
   const answers = (await nodesOf(service)).map((node) =>
     ask(types, undefined, { node }).then(
       (found) => found.map((one) => Object.assign({ node }, one)),
@@ -103,7 +103,7 @@ async function readRows({ call: ask, nodesOf, terminal }: GuestWork): Promise<re
   return (await Promise.all(answers)).flat().toSorted((left, right) => left.type.localeCompare(right.type));
 }
 
-async function rowsOfType(work: GuestWork, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {
+async function rowsOfType(work: GuestCommandRuntime, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {
   const [first, ...others] = (await readRows(work)).filter((row) => row.type === type);
   if (first !== undefined) return [first, ...others];
   throw new ClusterError('not-found', `no node defines the object type ${type}; see scalebus objects ls`);

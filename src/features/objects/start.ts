@@ -1,5 +1,5 @@
 import type { ErrorOrigin } from '../../base/error-body.js';
-import { byHello, findLacking } from '../../host/capabilities.js';
+import { byHello, findMissingCapability } from '../../host/capabilities.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { NodeObjects, type ObjectAddress } from './node-objects.js';
 import { ObjectWire } from './object-wire.js';
@@ -7,7 +7,7 @@ import type { Placement } from '../../state/placement/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { ObjectInfo, TypeInfo } from './object-info.js';
 import { objectsContract } from './operations.js';
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import { objectHeadersCapability } from '../../host/member-traits.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
@@ -30,7 +30,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts, links, membership } = host.clusterParts;
   const readsHeaders = byHello(links, objectHeadersCapability, 'capable');
-  const takesHeaders = (): boolean => findLacking(membership.members(), readsHeaders).length === 0;
+  const takesHeaders = (): boolean => findMissingCapability(membership.members(), readsHeaders).length === 0;
   const objects = new NodeObjects(
     {
       placement,
@@ -40,7 +40,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       wire,
       contexts,
       takesHeaders,
-      hasReplication: copiesOf(host) !== undefined,
+      hasReplication: replicationFactorOf(host) !== undefined,
       defaultSlots: host.environment.objectSlots,
     },
     origin,

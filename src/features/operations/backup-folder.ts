@@ -6,8 +6,8 @@ import { pipeline } from 'node:stream/promises';
 import { ClusterError } from '../../base/errors.js';
 import { isNodeName } from '../../base/ids.js';
 import { type ClusterCopy, copyCluster } from './copy-cluster.js';
-import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
-import { repeatWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
+import { fileMode, directoryMode } from '../../io/nodejs/private-folder.js';
+import { retryWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
 import { textToBytes } from '../../base/text.js';
 
 /** The file of a backup that lists the checksums of all other files, in the format of `sha256sum`. */
@@ -67,7 +67,7 @@ export async function writeHashed(place: string, pieces: Pieces): Promise<{ sum:
       yield piece;
     }
   }
-  await mkdir(dirname(place), { recursive: true, mode: folderMode });
+  await mkdir(dirname(place), { recursive: true, mode: directoryMode });
   await pipeline(count, createWriteStream(place, { flags: 'wx', flush: true, mode: fileMode }));
   return { sum: hash.digest('hex'), bytes };
 }
@@ -89,7 +89,7 @@ export async function writeNewFolder<Result>(path: string, fill: (draft: string)
       if (entry.isDirectory()) await syncFolder(join(entry.parentPath, entry.name));
     }
     await syncFolder(draft);
-    await repeatWhileBlocked(() => rename(draft, target));
+    await retryWhileBlocked(() => rename(draft, target));
     await syncFolder(dirname(target));
     return result;
   } finally {

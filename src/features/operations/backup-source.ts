@@ -2,7 +2,7 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkInteger } from '../../base/option-checks.js';
-import type { FolderPause } from '../../io/storage/snapshot-files.js';
+import type { DirectoryPause } from '../../io/storage/snapshot-files.js';
 import type { BackupFile, BackupRead } from './operations-contract.js';
 
 /** Maximum pause of the writes. They then resume whatever has happened to the command, and the backup fails. */
@@ -12,7 +12,7 @@ const idleMaxMs = 120_000;
 const backupsMax = 4;
 const pieceBytes = 0x10_0000;
 
-interface Backup extends FolderPause {
+interface Backup extends DirectoryPause {
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -28,7 +28,7 @@ export class BackupSource {
   }
 
   /** Pauses all writes, and lists the files. */
-  async begin(id: string, pause: () => FolderPause): Promise<readonly BackupFile[]> {
+  async begin(id: string, pause: () => DirectoryPause): Promise<readonly BackupFile[]> {
     if (this.#backups.size >= backupsMax || this.#backups.has(id)) {
       throw new ClusterError('overloaded', 'other backups are running; try again later');
     }

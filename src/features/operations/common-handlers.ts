@@ -1,5 +1,5 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { drain } from './drain.js';
 import type { NodeCondition, OperationsMethods } from './operations-contract.js';
@@ -28,9 +28,9 @@ export function createCommonHandlers(
     metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
     examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition()),
     drain: (request, { signal }) => drain(node, request, signal),
-    weakPoints: () => concernsOf(node).weakPoints(),
-    concerns: () => concernsOf(node).examine(),
-    notices: () => concernsOf(node).notices(),
+    weakPoints: () => healthOf(node).weakPoints(),
+    concerns: () => healthOf(node).examine(),
+    notices: () => healthOf(node).notices(),
     expectDatagram: (bytes) => node.clusterParts.ports.datagrams.expect(bytes),
     sendLoad: async (request, { signal }) => (await import('./node-load.js')).sendLoad(node, request, signal),
     echo: (bytes) => bytes,

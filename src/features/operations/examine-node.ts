@@ -5,7 +5,7 @@ import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
 import { compareVersions, describeVersion } from './version-checks.js';
-import { type Concern, concernsOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/concerns.js';
 
 /**
  * Maximum number of peers whose clocks are compared. One wrong clock differs from all others, so a few comparisons find
@@ -38,8 +38,8 @@ export async function examineNode(
       unsettled.join('; ') || 'nothing is being copied',
       'wait before you stop a node',
     ),
-    ...concernsOf({ parts }).weakPoints().map(weakPointToFinding),
-    ...concernsOf({ parts }).list().map(concernToFinding),
+    ...healthOf({ parts }).weakPoints().map(weakPointToFinding),
+    ...healthOf({ parts }).list().map(concernToFinding),
   ];
 }
 

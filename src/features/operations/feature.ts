@@ -7,7 +7,7 @@ import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
 import { logWrongReplication } from './read-keeping.js';
-import { type Concern, concernsOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/concerns.js';
 import { isIsolated } from '../../host/isolated.js';
 
 const isolation: Concern = {
@@ -24,7 +24,7 @@ export const operations = defineFeature({
   operations: () => import('./operations.js'),
   onLinked: serveOperations,
   onRunning: (host) => {
-    if (isIsolated(host)) concernsOf(host).raise({ ...isolation, check: 'bridge' });
+    if (isIsolated(host)) healthOf(host).raise({ ...isolation, check: 'bridge' });
     withdrawOwnLoss(host);
     logWrongReplication(host);
   },

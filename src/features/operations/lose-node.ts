@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { isNodeName } from '../../base/ids.js';
 import { optionError } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { askEach } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { placement } from '../../state/placement/feature.js';
 import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
@@ -24,7 +24,7 @@ const lossesOf = perNode('lost nodes for backups', (): { names: ReadonlySet<stri
 export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): Promise<LossReport> {
   if (!isNodeName(node)) throw optionError('node', 'give the name of a node', node);
   refuseMember(host, node);
-  const { answers, missing } = await askEach(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
+  const { answers, missing } = await callEachNode(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
   const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
   // A strict stream also waits for a missing replica, and after a restart of all nodes, none of them may remember its

@@ -2,7 +2,7 @@ import { call, defineService, type MethodInput, type MethodOutput, stream } from
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
 import type { VoterRow } from './node-voters.js';
-import { concernsWire, noticesWire } from '../../host/concerns-wire.js';
+import { warningsWire, noticesWire } from '../../host/concerns-wire.js';
 import type { WeakPoint } from '../../host/concerns.js';
 
 /** The state of a node that an operator must know before a change such as a drain or a backup. */
@@ -109,7 +109,7 @@ export const operationsContract = defineService('scalebus.operations', {
     /** Takes the name of an absent node, and returns the data on this node that waits for it. */
     waitsFor: call<string, readonly string[]>({ idempotent: true }),
     weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
-    concerns: concernsWire.method,
+    concerns: warningsWire.method,
     notices: noticesWire.method,
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),

@@ -1,11 +1,11 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import { checkWord } from '../../base/option-checks.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
-import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having, list, size } from '../../config/kinds.js';
 import { defineCommand, defineLocalCommand } from '../../host/commands/command.js';
 import {
-  aboveZero,
+  positiveInteger,
   anyText,
   flag,
   json,
@@ -13,7 +13,7 @@ import {
   required,
   toggle,
   unchecked,
-  whole,
+  nonNegativeInteger,
 } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { wiresOf } from '../../host/operations/wire.js';
@@ -130,7 +130,7 @@ export const operations = [
       to: required('the node that receives'),
       durationMs: optional('up to 1m', duration({ min: 0, defaultValue: '3s' })),
       bytes: optional('size of a message', size({ min: 0, defaultValue: 100 })),
-      inFlight: optional('number of messages in flight', having(whole, { defaultValue: 256 })),
+      inFlight: optional('number of messages in flight', having(nonNegativeInteger, { defaultValue: 256 })),
     }),
     wire: wires.sendLoad,
     http: 'POST /api/bench',
@@ -153,7 +153,7 @@ export const operations = [
       mqtt: flag('--mqtt <HOST:PORT>', 'broker to measure; a second address after a comma is that of the subscriber'),
       durationMs: flag('--duration <TIME>', 'duration of each measurement', duration({ defaultValue: '3s' })),
       bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ defaultValue: 100 })),
-      inFlight: flag('--in-flight <N>', 'number of messages in flight', having(aboveZero, { defaultValue: 256 })),
+      inFlight: flag('--in-flight <N>', 'number of messages in flight', having(positiveInteger, { defaultValue: 256 })),
     }),
     run: async (work, { durationMs, bytes, inFlight, ...targets }) =>
       (await import('./commands/measure-cluster.js')).measureCluster(work, targets, { durationMs, bytes, inFlight }),
@@ -162,7 +162,7 @@ export const operations = [
     summary: 'show the state of each voter; it needs no majority',
     http: 'GET /api/registry/voters',
     right: ['view', 'registry'],
-    answer: (_input, { node }) => ask(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersMs }),
+    answer: (_input, { node }) => callWire(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersMs }),
     commands: ['registry voters status'],
   }),
   defineOperation({
@@ -207,7 +207,7 @@ function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly s
  * Authorizes a backup, which contains all data and all secrets. These permissions suffice, because a user who manages
  * resources could grant themselves access to both anyway.
  */
-function requireBackup(_input: object, caller: RightHolder): void {
+function requireBackup(_input: object, caller: PermissionHolder): void {
   caller.require('manage', 'cluster');
   caller.require('manage', 'resources');
   if (caller.deviceScope === undefined) return;
@@ -224,7 +224,7 @@ function changeVoters(
   wire: (typeof wires)['addVoter' | 'removeVoter'],
   voter: string,
 ): Promise<readonly VoterRow[]> {
-  return ask(node.rpc, wire, voter, { node: node.name, timeoutMs: votersMs });
+  return callWire(node.rpc, wire, voter, { node: node.name, timeoutMs: votersMs });
 }
 
 function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {

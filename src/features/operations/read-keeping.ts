@@ -1,7 +1,7 @@
 import { findAddress } from '../../base/address.js';
 import { after } from '../../base/clock.js';
-import { concernsOf } from '../../host/concerns.js';
-import { copiesOptionOf } from '../../host/copies.js';
+import { healthOf } from '../../host/concerns.js';
+import { replicationOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findOnlyZone } from '../../base/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
@@ -22,8 +22,8 @@ const noRegistryText =
 
 /** Lets `status` list the single points of failure of this node, and the replicas that its data is missing. */
 export function watchKeeping(node: FeatureHost): void {
-  concernsOf(node).watch(() => findWeakPoints(readKeeping(node)));
-  concernsOf(node).addCheck(() => findMissingCopies(readKeeping(node)), 'replicas');
+  healthOf(node).watch(() => findWeakPoints(readKeeping(node)));
+  healthOf(node).addCheck(() => findMissingCopies(readKeeping(node)), 'replicas');
 }
 
 /**
@@ -31,7 +31,7 @@ export function watchKeeping(node: FeatureHost): void {
  * before that, it does not know its registry.
  */
 export function logWrongReplication(node: FeatureHost): void {
-  if (copiesOptionOf(node) === undefined) return;
+  if (replicationOptionOf(node) === undefined) return;
   const { clock, logger } = node.parts;
   const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
     const { hasRegistry, dataNodes } = readKeeping(node);
@@ -51,7 +51,7 @@ function readKeeping(node: FeatureHost): Keeping {
   const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
   const { zoneOf, membership } = node.clusterParts;
-  const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOptionOf(node) }];
+  const own = node.storage === undefined ? [] : [{ name: node.name, copies: replicationOptionOf(node) }];
   const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
   const places = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
     const place = directory?.find(name);
@@ -59,7 +59,7 @@ function readKeeping(node: FeatureHost): Keeping {
   });
   return {
     self: node.name,
-    copies: copiesOptionOf(node),
+    copies: replicationOptionOf(node),
     dataNodes: [...own, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
       name,
       copies,

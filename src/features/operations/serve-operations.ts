@@ -6,7 +6,7 @@ import { createCommonHandlers, findStarting } from './common-handlers.js';
 import { isNextToStop } from './drain.js';
 import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
 import { NodeVoters } from './node-voters.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
@@ -16,7 +16,7 @@ import { findUnserved, findWaiting, loseNode } from './lose-node.js';
 import { watchKeeping } from './read-keeping.js';
 import { findNeededReplicas, findUnreplicated } from './unreplicated-streams.js';
 import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.js';
-import { copiesOptionOf } from '../../host/copies.js';
+import { replicationOptionOf } from '../../host/copies.js';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {
@@ -59,7 +59,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
   const { voters } = node.api(registry);
-  const concerns = voters.length === 0 ? [] : concernsOf(node).examine();
+  const concerns = voters.length === 0 ? [] : healthOf(node).examine();
   return {
     wallMs: readMachineMs(node.parts.clock),
     storage: storage === undefined ? 'none' : kind,
@@ -71,7 +71,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     voters,
     needsVoters: usesEmbeddedRegistry(node),
     unserved: findUnserved(node),
-    isWorking: concernsOf(node)
+    isWorking: healthOf(node)
       .list()
       .every((concern) => concern.kind !== 'stopped'),
     unreached: voters.filter((address) => concerns.some(({ subject }) => subject === `voter ${address}`)),
@@ -90,5 +90,5 @@ function listHealthyPeers(node: FeatureHost): readonly string[] {
  */
 function usesEmbeddedRegistry(node: FeatureHost): boolean {
   if (readField(readField(node.options, 'registry'), 'backend') !== undefined) return false;
-  return node.api(registry).isPresent || copiesOptionOf(node) !== undefined;
+  return node.api(registry).isPresent || replicationOptionOf(node) !== undefined;
 }

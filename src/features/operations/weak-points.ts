@@ -1,5 +1,5 @@
 import { listNames, type WeakPoint } from '../../host/concerns.js';
-import type { Copies, CopiesOption } from '../../host/copies.js';
+import type { ReplicationFactor, ReplicationOption } from '../../host/copies.js';
 import { findOnlyZone } from '../../base/zone-spread.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
@@ -13,7 +13,7 @@ export interface DataNode {
   readonly machine: string;
   readonly zone?: string | undefined;
   /** The member's option `copies`. */
-  readonly copies: CopiesOption | undefined;
+  readonly copies: ReplicationOption | undefined;
 }
 
 interface KeptStream {
@@ -33,7 +33,7 @@ type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
  */
 export interface Keeping {
   readonly self: string;
-  readonly copies: CopiesOption | undefined;
+  readonly copies: ReplicationOption | undefined;
   /** The members with a data directory, including this node if it has one. */
   readonly dataNodes: readonly DataNode[];
   readonly hasRegistry: boolean;
@@ -143,7 +143,10 @@ function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
-function judgeStream({ name, definition, replicas }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
+function judgeStream(
+  { name, definition, replicas }: KeptStream,
+  copies: ReplicationFactor | undefined,
+): readonly WeakPoint[] {
   if (name.startsWith(hubCopyStreamStart)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
@@ -198,7 +201,7 @@ function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoi
   return unlisted.map((subject) => ({ subject, message, remedy }));
 }
 
-function remedyOf(own: string, copies: Copies | undefined): string {
+function remedyOf(own: string, copies: ReplicationFactor | undefined): string {
   return copies === undefined ? `${own}, or ${enableReplication}` : own;
 }
 

@@ -1,8 +1,8 @@
 import type { BusSubscription } from '../../cluster/bus/api.js';
 import { errorText, readField, withoutCode } from '../../base/errors.js';
-import { findTenant, toOwnText } from '../../base/tenant-names.js';
+import { findTenant, stripTenantPrefixes } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { askEach } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/ask-nodes.js';
 import type { DeviceInfo, Devices, DeviceValues } from '../devices/api.js';
 import { nameToRef } from '../devices/api/device-names.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
@@ -175,7 +175,7 @@ export class DeviceContact {
     const { host, heard } = this.#deps;
     const { device } = row;
     if (!isOpen(row)) return { all: [heard.find(device)], isPartial: false };
-    const { answers, missing } = await askEach(host.rpc, memberWires.heard, { device }, {});
+    const { answers, missing } = await callEachNode(host.rpc, memberWires.heard, { device }, {});
     return { all: [heard.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
   }
 }
@@ -184,5 +184,5 @@ function toReason(device: string, error: unknown): string {
   const tenant = findTenant(device);
   const said = findText(readField(readField(error, 'details'), 'output'));
   const text = said === undefined ? withoutCode(errorText(error)) : `it refused the order: ${said}`;
-  return tenant === undefined ? text : toOwnText(tenant, text);
+  return tenant === undefined ? text : stripTenantPrefixes(tenant, text);
 }

@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../host/feature.js';
-import { ask } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/ask-nodes.js';
 import { refToName } from '../devices/api/device-names.js';
 import type { DeviceServices } from '../devices/api/device-services.js';
 import { rolloutsRef } from './rollouts-ref.js';
@@ -15,7 +15,7 @@ export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
       const documents = host.find(rolloutsRef)?.documents.values() ?? [];
       if (![...documents].some(({ product }) => product === device.product)) return undefined;
       const options = { node: host.name, timeoutMs: leaderWaitMs };
-      return (await ask(host.rpc, memberWires.order, { device: refToName(device) }, options)) ?? undefined;
+      return (await callWire(host.rpc, memberWires.order, { device: refToName(device) }, options)) ?? undefined;
     },
   };
 }

@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../host/feature.js';
-import { ask } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/ask-nodes.js';
 import { nameToRef } from '../devices/api/device-names.js';
 import { messageHoldOf } from '../devices/api/message-hold.js';
 import { dialects } from './firmware-dialects.js';
@@ -18,7 +18,7 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
   const isUpdating = async (device: string): Promise<boolean> => {
     if (!products.has(nameToRef(device).product)) return false;
     try {
-      return await ask(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
+      return await callWire(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
     } catch (error) {
       // Desired state must work without a rollout leader, and a leader of release 98126cf8 does not have this method.
       host.parts.logger.debug('it is unknown whether a device updates, so it gets its desired values', {

@@ -1,5 +1,5 @@
 import { ClusterError, readField } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { waitFor } from '../../base/time/waiting.js';
@@ -104,7 +104,7 @@ export class NodeRollouts {
 
   async #stand(): Promise<void> {
     const { clock, logger, random } = this.#host.parts;
-    const faults = new FaultLog(clock, logger);
+    const faults = new WarningLog(clock, logger);
     const { signal } = this.#stopped;
     for (let failures = 0; !signal.aborted;) {
       const begunAt = clock.now();

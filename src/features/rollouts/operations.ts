@@ -4,7 +4,7 @@ import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import { flag, required } from '../../host/operations/inputs.js';
 import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
-import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
+import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
@@ -149,7 +149,7 @@ export const operations = [
 ];
 
 /** Sets the caller's device scope on the input. A scope that the input already has is overwritten. */
-function inScope<Input>(input: Input, { deviceScope }: Asker): Input {
+function inScope<Input>(input: Input, { deviceScope }: Requester): Input {
   return { ...input, scope: deviceScope };
 }
 

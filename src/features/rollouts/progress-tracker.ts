@@ -3,7 +3,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { shuffle } from '../../base/random.js';
 import { retryWhile } from '../../base/time/retry.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { refToName } from '../devices/api/device-names.js';
 import type { DeviceMessage, DeviceRef } from '../devices/api/device.js';
 import { messageHoldOf } from '../devices/api/message-hold.js';
@@ -80,7 +80,7 @@ export class ProgressTracker {
     const others = nodesOf(host.rpc, rolloutService).filter((node) => node !== host.name);
     shuffle(host.parts.random, others);
     const keepAt = (node: string): Promise<unknown> =>
-      ask(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callMs, ...singleAttempt });
+      callWire(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callMs, ...singleAttempt });
     const leader = findLeader();
     const ways = [
       ...others.slice(0, nodesAsked).map(keepAt),

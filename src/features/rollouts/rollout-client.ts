@@ -2,7 +2,7 @@ import { closableGenerator, readUntil } from '../../base/closable-items.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkUsable } from '../../host/running-node.js';
 import { registry } from '../../state/registry/feature.js';
@@ -24,7 +24,7 @@ export function createRolloutClient(host: FeatureHost): Rollouts {
   };
   const call = async <W extends Wire>(wire: W, input: WireInput<W>): Promise<WireOutput<W>> => {
     await start();
-    return ask(host.rpc, wire, input, { node: host.name, timeoutMs: leaderWaitMs });
+    return callWire(host.rpc, wire, input, { node: host.name, timeoutMs: leaderWaitMs });
   };
   return {
     list: async () => ((await isUsed()) ? call(wires.list, undefined) : []),

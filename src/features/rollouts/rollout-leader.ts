@@ -1,10 +1,10 @@
 import { ClusterError } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { toOwnName } from '../../base/tenant-names.js';
 import { createYield } from '../../base/time/turns.js';
 import { sleep, waitUntil } from '../../base/time/waiting.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { RegistryLock } from '../../state/registry/api.js';
 import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
@@ -47,7 +47,7 @@ export class RolloutLeader {
   readonly #ledDeps: LedDeps;
   readonly #lock: RegistryLock;
   readonly #store: RolloutStore;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   readonly #all = new Set<LedRollout>();
   /** The rollouts by product. Only rollouts of the same product can compete for a device. */
   readonly #byProduct = new Map<string, readonly LedRollout[]>();
@@ -71,7 +71,7 @@ export class RolloutLeader {
     this.#deps = deps;
     this.#lock = lock;
     this.#store = new RolloutStore(host.api(registry), lock);
-    this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
+    this.#faults = new WarningLog(host.parts.clock, host.parts.logger);
     const others = (own: LedRollout): readonly LedRollout[] => this.#byProduct.get(own.settings.product) ?? [];
     this.#ledDeps = {
       ...deps,
@@ -314,7 +314,7 @@ export class RolloutLeader {
     } else if (!this.#halts.has(rollout)) {
       const remedy = `see scalebus rollout devices ${name} --state failed; then resume it, or apply another version`;
       const concern = { kind: 'stopped', subject: `rollout ${name}`, message: haltReason, remedy } as const;
-      this.#halts.set(rollout, concernsOf(host).raise({ ...concern, check: 'rollout' }));
+      this.#halts.set(rollout, healthOf(host).raise({ ...concern, check: 'rollout' }));
       host.parts.logger.warn('a rollout has halted', { rollout: name, reason: haltReason, remedy });
       count('halted');
     }

@@ -10,7 +10,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { retryPauseMs } from '../../base/time/retry.js';
 import { sleep, waitUntil } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { resources } from '../../state/resources/feature.js';
 import type { RolloutStatus } from './api.js';
@@ -151,7 +151,7 @@ class LeaderRoute {
       try {
         const isThere = node !== name && nodesOf(rpc, rolloutService).includes(node);
         const options = { node, timeoutMs, headers: { [passedHeader]: name }, [retriedByCaller]: isFailover };
-        if (isThere) return await ask(rpc, wire, input, options);
+        if (isThere) return await callWire(rpc, wire, input, options);
       } catch (error) {
         if (!mayAskAgain(wire, ClusterError.from(error, 'internal'))) throw error;
         cause = error;

@@ -1,4 +1,4 @@
-import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName } from '../../host/operations/tenant-call.js';
 import type { RolloutDevicePage, RolloutStatus } from './api.js';
 import type { AboutRollout, InScope } from './wires.js';
@@ -31,7 +31,7 @@ export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutSta
   const texts = {
     product: toOwnName(product),
     file: toOwnName(file),
-    ...(reason && { reason: toOwnText(tenant, reason) }),
+    ...(reason && { reason: stripTenantPrefixes(tenant, reason) }),
   };
   return { ...status, ...texts, name };
 }

@@ -7,7 +7,7 @@ import { createYield } from '../../base/time/turns.js';
 import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
-import { findPeerFault } from '../../io/nodejs/optional-peers.js';
+import { findPeerError } from '../../io/nodejs/optional-peers.js';
 import { followProducts, watchFit } from './check/product-fit.js';
 import { CompiledCapacity } from './compiled-capacity.js';
 import { ruleFields } from './options.js';
@@ -141,7 +141,7 @@ function findNotifySteps(part: unknown): readonly unknown[] {
 
 /** Returns why this node cannot send mail, if any of these receivers or steps sends mail. */
 async function findMailFault(senders: readonly unknown[]): Promise<string | undefined> {
-  return senders.some((one) => readField(one, 'mail') !== undefined) ? findPeerFault('nodemailer', 'mail') : undefined;
+  return senders.some((one) => readField(one, 'mail') !== undefined) ? findPeerError('nodemailer', 'mail') : undefined;
 }
 
 /** The kind `rule`. Its fields are those of a rule file. */

@@ -90,7 +90,7 @@ async function compileFiles(
 ): Promise<readonly CompiledRule[]> {
   readFields(filesField, files, { of: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
-  const [{ compileRules }, { faultsToError }, { findDoubts }] = await Promise.all([
+  const [{ compileRules }, { faultsToError }, { findYamlWarnings }] = await Promise.all([
     import('./rule-compiler.js'),
     import('./rule-fault.js'),
     import('../../config/doubtful-texts.js'),
@@ -112,7 +112,7 @@ async function compileFiles(
   });
   if (compiled.kind === 'faulty') faults.push(...compiled.faults);
   if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
-  if (warn !== undefined) for (const doubt of sources.flatMap(findDoubts)) warn(doubt);
+  if (warn !== undefined) for (const doubt of sources.flatMap(findYamlWarnings)) warn(doubt);
   return compiled.rules;
 }
 

@@ -7,8 +7,13 @@ import { follow, nodesOf, requireService } from '../../host/operations/ask-nodes
 import { Live, toMessage } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { boolean, choice, duration, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup, type GuestWork, type Work } from '../../host/commands/command.js';
-import { aboveZero, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
+import {
+  defineCommand,
+  defineGroup,
+  type GuestCommandRuntime,
+  type CommandRuntime,
+} from '../../host/commands/command.js';
+import { positiveInteger, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.js';
@@ -158,7 +163,7 @@ export const operations = [
   defineCommand({
     usage: 'rule tap <name>',
     summary: 'print what a rule does with each event',
-    flags: fields({ countMax: flag('--count <N>', 'stop after N lines', aboveZero) }),
+    flags: fields({ countMax: flag('--count <N>', 'stop after N lines', positiveInteger) }),
     run: async (work, { name, countMax }) => {
       const { terminal } = work;
       const { nodes } = await work.call(info, { name });
@@ -355,7 +360,7 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
   });
 }
 
-async function pauseRule({ call: ask, print }: GuestWork, name: string, paused: boolean): Promise<void> {
+async function pauseRule({ call: ask, print }: GuestCommandRuntime, name: string, paused: boolean): Promise<void> {
   const { nodes, missing } = await ask(pause, { name, paused });
   print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
   if (missing.length > 0) {
@@ -363,7 +368,7 @@ async function pauseRule({ call: ask, print }: GuestWork, name: string, paused: 
   }
 }
 
-function noteMissing({ terminal }: Work, { missing }: Pick<RulePage, 'missing'>): void {
+function noteMissing({ terminal }: CommandRuntime, { missing }: Pick<RulePage, 'missing'>): void {
   if (missing.length > 0) terminal.note(`${missing.join(', ')} did not answer, so rules and counts may be missing`);
 }
 
@@ -371,7 +376,7 @@ function noteMissing({ terminal }: Work, { missing }: Pick<RulePage, 'missing'>)
  * Reads a page of alarms. After a node fails, its alarms would seem to be gone, so this retries until they have a new
  * owner or the timeout expires.
  */
-async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage> {
+async function readAlarms(work: GuestCommandRuntime, query: AlarmQuery): Promise<AlarmPage> {
   const deadline = AbortSignal.timeout(work.timeoutMs);
   for (;;) {
     const found = await work.call(listAlarms, query);
@@ -380,6 +385,6 @@ async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage
   }
 }
 
-function withUser(input: AlarmRequest, { findUser }: Work): AlarmRequest {
+function withUser(input: AlarmRequest, { findUser }: CommandRuntime): AlarmRequest {
   return { by: findUser(), ...input };
 }

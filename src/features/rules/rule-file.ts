@@ -1,8 +1,8 @@
 import type { ParsedNode } from 'yaml';
-import { findYamlHabit } from '../../config/yaml-text.js';
+import { findCommonYamlMistake } from '../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import type { Sliced } from '../../base/time/slices.js';
-import type { ReportFault } from '../../expression/api.js';
+import type { ReportError } from '../../expression/api.js';
 import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
@@ -56,7 +56,7 @@ export class RuleFile {
     }
     const all = [...parseYaml(text)];
     const broken = all.find(({ tree }) => tree.errors.length > 0);
-    const habit = broken && findYamlHabit(broken.text);
+    const habit = broken && findCommonYamlMistake(broken.text);
     if (habit !== undefined) this.#report(habit.place, habit.expected, habit.found);
     const documents = all.filter((document) => !this.#isSkipped(document));
     if (documents.length === 0) this.#report(beginning, 'a rule', all.length === 0 ? 'an empty file' : 'none');
@@ -128,7 +128,7 @@ export class RuleFile {
     }
   }
 
-  readonly #report: ReportFault = (place, expected, found) => {
+  readonly #report: ReportError = (place, expected, found) => {
     // Skip duplicates. A field may be read twice: as a string, and as an expression.
     const known = `${place.line}:${place.column} ${expected} ${found}`;
     if (this.#reported.has(known)) return;

@@ -8,7 +8,7 @@ import { LimitedLog } from '../../base/limited-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { LogFields, Logger } from '../../base/logger.js';
 import { findTenant, toOwnName } from '../../base/tenant-names.js';
-import type { Concern, Concerns } from '../../host/concerns.js';
+import type { Concern, NodeHealth } from '../../host/concerns.js';
 import { skewMsMax } from '../devices/api/machine/report-order.js';
 import { copyText } from '../../base/text.js';
 import { KeyLimit, WindowLimit } from '../../base/time/rate-limit.js';
@@ -34,7 +34,7 @@ interface MonitorDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly host?: {
-    readonly concerns?: Pick<Concerns, 'raise' | 'addCheck'>;
+    readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
     readonly logAtDevice?: (device: string, text: string) => void;
   };
 }

@@ -20,7 +20,7 @@ import { WorkMeter } from '../../expression/work-meter.js';
 import { sliceFlow } from './scheduling/sliced-steps.js';
 import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import { builtInNames, ExpressionCompiler, type ExpressionScope } from '../../expression/expression-compiler.js';
-import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
+import type { SourceText, ReportError, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
@@ -76,7 +76,7 @@ export type RulePlacement = 'one' | 'spread';
 export interface RuleReaderDeps {
   readonly findModel: FindModel | undefined;
   readonly file: string;
-  readonly report: ReportFault;
+  readonly report: ReportError;
   readonly clock: WallClock;
   readonly steps: RuleSteps;
   readonly functions: RuleFunctions;
@@ -234,7 +234,7 @@ export class RuleReader {
    * Returns the valid patterns, or `undefined` if they are too large. A short string with alternatives can expand to
    * hundreds of patterns.
    */
-  #admitPatterns(rule: FileField, from: readonly PlacedText[], weight: RuleWeight): readonly string[] | undefined {
+  #admitPatterns(rule: FileField, from: readonly SourceText[], weight: RuleWeight): readonly string[] | undefined {
     const valid = from.filter((placed) => this.#isPattern(placed));
     let segments = 0;
     for (const placed of rule.scope.secrets.reach === undefined ? [] : valid) {
@@ -248,7 +248,7 @@ export class RuleReader {
     return takeCapacity(rule, weight, written) ? written : undefined;
   }
 
-  #isPattern(placed: PlacedText): boolean {
+  #isPattern(placed: SourceText): boolean {
     try {
       measurePattern(placed.text);
       return true;
@@ -261,7 +261,7 @@ export class RuleReader {
   }
 
   #createCompiler(
-    from: readonly PlacedText[],
+    from: readonly SourceText[],
     patterns: readonly TopicPattern[],
     isTimed: boolean,
     parts: Pick<ExpressionScope, 'later' | 'offered'>,
@@ -276,7 +276,7 @@ export class RuleReader {
   }
 
   /** Returns the names that every pattern captures. Reports and omits those that collide with built-in names. */
-  #readCaptures(patterns: readonly TopicPattern[], [from]: readonly PlacedText[]): readonly string[] {
+  #readCaptures(patterns: readonly TopicPattern[], [from]: readonly SourceText[]): readonly string[] {
     const [first = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
     const names = first.filter((name) => others.every((other) => other.includes(name)));
     const taken = names.filter((name) => builtInNames.includes(name));
@@ -313,7 +313,7 @@ function toText(valueOf: RuleValue | undefined): RuleValue<string> | undefined {
   return valueOf && ((message) => String(valueOf(message)));
 }
 
-function readFrom(field: FileField): PlacedText[] {
+function readFrom(field: FileField): SourceText[] {
   const what = expectedOf(ruleFields.shape.from);
   return field.items(what).flatMap((item) => item.placed(what) ?? []);
 }

@@ -1,7 +1,7 @@
 import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { hasAlarm } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../base/errors.js';
-import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import { eachPage } from '../../host/operations/paging.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.js';
@@ -28,7 +28,7 @@ function matchesAlarm({ device, severity, seen }: AlarmFilter, alarm: Alarm): bo
  */
 export async function listInScope(
   given: AlarmQuery & AlarmFilter,
-  caller: RightHolder,
+  caller: PermissionHolder,
   list: ListAlarms,
 ): Promise<AlarmPage> {
   const page = await selectPage(given, caller, list);
@@ -39,7 +39,7 @@ export async function listInScope(
  * Hides the delivery details that the caller may not see. An account that is limited to some devices must not learn
  * whom the operator notifies. An error names servers, and may quote a message about other devices.
  */
-function showAllowed(alarm: Alarm, caller: RightHolder): Alarm {
+function showAllowed(alarm: Alarm, caller: PermissionHolder): Alarm {
   if (alarm.deliveries === undefined) return alarm;
   const { deliveries, ...bare } = alarm;
   if (caller.principal.scope.devices !== undefined) return bare;
@@ -49,7 +49,7 @@ function showAllowed(alarm: Alarm, caller: RightHolder): Alarm {
 
 async function selectPage(
   given: AlarmQuery & AlarmFilter,
-  { principal }: RightHolder,
+  { principal }: PermissionHolder,
   list: ListAlarms,
 ): Promise<AlarmPage> {
   const { devices, tenant } = principal.scope;
@@ -80,7 +80,7 @@ async function selectPage(
  */
 export async function toScopedRequest(
   request: AlarmRequest,
-  caller: RightHolder,
+  caller: PermissionHolder,
   list: ListAlarms,
 ): Promise<AlarmRequest> {
   if (caller.deviceScope === undefined) return request;

@@ -1,4 +1,4 @@
-import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../base/cancel.js';
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
@@ -159,7 +159,7 @@ class RetryQueue {
     step.proceed = undefined;
     step.cursor = cursor;
     if (this.tenant === undefined) proceed();
-    else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, keptDeliveryWeight).then(proceed);
+    else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, acknowledgedDeliveryWeight).then(proceed);
     return true;
   }
 }

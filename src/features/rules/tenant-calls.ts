@@ -1,4 +1,4 @@
-import { findOwnName, toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
 import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-answers.js';
@@ -57,8 +57,14 @@ function findOwnRule<Row extends RuleRow>(row: Row, tenant: string): Row | undef
   const name = findOwnName(tenant, row.name);
   if (name === undefined) return undefined;
   const { file, lastError, hint } = row;
-  const failure = lastError && { lastError: { ...lastError, message: toOwnText(tenant, lastError.message) } };
-  return { ...row, ...failure, ...(hint && { hint: toOwnText(tenant, hint) }), name, file: toOwnText(tenant, file) };
+  const failure = lastError && { lastError: { ...lastError, message: stripTenantPrefixes(tenant, lastError.message) } };
+  return {
+    ...row,
+    ...failure,
+    ...(hint && { hint: stripTenantPrefixes(tenant, hint) }),
+    name,
+    file: stripTenantPrefixes(tenant, file),
+  };
 }
 
 function findOwnNext(next: string | undefined, tenant: string): { readonly next?: string } {

@@ -1,4 +1,4 @@
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { RoleSuccession } from '../../state/placement/api/role-succession.js';
 import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
@@ -25,7 +25,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
     // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data.
-    if (isStored || copiesOf(host) !== undefined) join();
+    if (isStored || replicationFactorOf(host) !== undefined) join();
     else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },
 });

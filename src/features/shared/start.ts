@@ -1,4 +1,4 @@
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { RoleSuccession } from '../../state/placement/api/role-succession.js';
 import { placementOf } from '../../state/placement/feature.js';
@@ -9,7 +9,7 @@ import { roleName } from './shared-wire.js';
 export async function start(host: FeatureHost): Promise<SharedClient> {
   const { clock, random, logger } = host.parts;
   const placement = await placementOf(host);
-  const isStrict = copiesOf(host) !== undefined;
+  const isStrict = replicationFactorOf(host) !== undefined;
   const isStored = host.storage !== undefined;
   const findSuccessor = async (): Promise<void> => {
     // Stored data must not move to a node that may have no disk.

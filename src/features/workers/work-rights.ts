@@ -3,7 +3,7 @@ import { isRecord } from '../../config/faults.js';
 import { toCamelCase } from '../../config/similar-names.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { parsePattern } from '../../base/topic.js';
-import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { Take } from './options.js';
 
 /** For each kind of work: its permission (`right`), its required fields and its optional fields. */
@@ -56,7 +56,7 @@ export function toWorkName(take: Take): WorkName {
 }
 
 /** Throws `unauthorized` unless the caller may take this work. */
-export function requireWork(take: Take, caller: RightHolder): void {
+export function requireWork(take: Take, caller: PermissionHolder): void {
   const { right, name } = toWorkName(take);
   caller.require(right, name);
   const { options = {}, topics = [] } = take;

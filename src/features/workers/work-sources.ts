@@ -15,14 +15,14 @@ import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster
 import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.js';
 import type { CancelTimer } from '../../base/clock.js';
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { every } from '../../base/time/every.js';
 import { sleep } from '../../base/time/waiting.js';
-import { findTopicFault, parsePattern } from '../../base/topic.js';
-import { findLacking } from '../../host/capabilities.js';
+import { findTopicError, parsePattern } from '../../base/topic.js';
+import { findMissingCapability } from '../../host/capabilities.js';
 import type { FeatureHost } from '../../host/feature.js';
-import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { Delivery } from '../../state/streams/api.js';
 import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/api/engine.js';
 import { streams } from '../../state/streams/feature.js';
@@ -59,7 +59,7 @@ export interface SourceParts {
   readonly host: FeatureHost;
   readonly take: Take;
   readonly id: WorkId;
-  readonly caller: RightHolder;
+  readonly caller: PermissionHolder;
 }
 
 /** Starts the source immediately. No task is offered before this function returns. Throws `invalid-options`. */
@@ -105,7 +105,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
   const { stream = '', consumer = '', options = {} } = take;
   const { clock, logger } = host.parts;
   const opened = (await host.api(streams).open(stream)).consumer(consumer, options);
-  const faults = new FaultLog(clock, logger);
+  const faults = new WarningLog(clock, logger);
   const renewMs = Math.min(1000, (toSettings(options).ackWaitMs ?? Infinity) / 3);
   const handle = async (event: Delivery, session: WorkerSession): Promise<void> => {
     const { attempt, topic, sequence, partition, key, timeMs, headers, value } = event;
@@ -210,10 +210,10 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
 function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const drop = createDropReport(parts);
-  const faults = new FaultLog(host.parts.clock, host.parts.logger);
+  const faults = new WarningLog(host.parts.clock, host.parts.logger);
   const refusal = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
-    const isBroadcast = findTopicFault(topic) !== undefined;
+    const isBroadcast = findTopicError(topic) !== undefined;
     const topics = isBroadcast ? parsePattern(topic).map(({ text }) => toSampleTopic(text)) : [topic];
     if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
       // A broadcast can be wider than the topics of the group.
@@ -259,7 +259,7 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
 async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
   const peers = links.links().map(({ peer }) => peer);
-  const earlier = findLacking(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
+  const earlier = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
   const { confirmed, missing } = await bus.bypass.passOn(event, id.name, earlier, passOnMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
@@ -270,7 +270,7 @@ async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boole
 
 function createDropReport({ host, id }: SourceParts): (error: unknown) => void {
   const { clock, logger, metrics } = host.parts;
-  const log = new FaultLog(clock, logger);
+  const log = new WarningLog(clock, logger);
   const dropped = workerMetrics.dropped.in(metrics);
   return (error) => {
     dropped.add(1);

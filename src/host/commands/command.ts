@@ -7,7 +7,7 @@ import type { Terminal } from './terminal.js';
 export type Lines = string | readonly string[];
 
 /** The output and environment facilities that every CLI command gets. */
-export interface Work {
+export interface CommandRuntime {
   readonly terminal: Terminal;
   readonly json: boolean;
   /** Prints human-readable lines or, with `--json`, the value. */
@@ -25,7 +25,7 @@ export interface Work {
 }
 
 /** The facilities of a command that can connect to a node, but has not connected yet. */
-export interface NodeWork extends Work {
+export interface NodeCommandRuntime extends CommandRuntime {
   readonly timeoutMs: number;
   /** The key of the cluster. */
   readonly key: string | undefined;
@@ -33,11 +33,11 @@ export interface NodeWork extends Work {
    * Sends a GET, or a POST if there is a body, to a path below `api/` of the console that the user is logged in to.
    * Throws `invalid-options` without a login. Ctrl-C aborts the request, unless `outlastsInterrupt` is set.
    */
-  readonly requestConsole: <Answer>(
+  readonly requestConsole: <Result>(
     path: string,
     body?: object,
     options?: { readonly outlastsInterrupt: boolean },
-  ) => Promise<Answer>;
+  ) => Promise<Result>;
   /** Yields the server-sent events of a console path below `api/`, until the command is interrupted. */
   readonly followConsole: <Item>(path: string) => AsyncIterable<Item>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */
@@ -47,22 +47,22 @@ export interface NodeWork extends Work {
    * then `run` MUST end by itself.
    */
   readonly connect: (
-    run: (work: GuestWork) => Promise<void>,
+    run: (work: GuestCommandRuntime) => Promise<void>,
     options?: { readonly outlastsInterrupt: boolean },
   ) => Promise<void>;
 }
 
 /** The target node and the timeout of a command's call. */
-export interface AskOptions {
+export interface CommandCallOptions {
   readonly node?: string;
   readonly timeoutMs?: number;
 }
 
 /** The facilities of a command while it is connected to a node. */
-export interface GuestWork extends NodeWork {
+export interface GuestCommandRuntime extends NodeCommandRuntime {
   readonly guest: GuestNode;
   /** Calls a method. If no node has the service, fails with the service's `absent` error. */
-  readonly call: <W extends Wire>(wire: W, input: WireInput<W>, options?: AskOptions) => Promise<WireOutput<W>>;
+  readonly call: <W extends Wire>(wire: W, input: WireInput<W>, options?: CommandCallOptions) => Promise<WireOutput<W>>;
   /** Calls a stream method, without a deadline. */
   readonly follow: <W extends Wire>(wire: W, input: WireInput<W>) => AsyncIterable<WireOutput<W>>;
   /** Fails with the service's `absent` error if no node has the service. */
@@ -85,7 +85,7 @@ export interface Command {
   readonly usesNode: boolean;
   /** Why the command has no HTTP endpoint, for the reference manual. */
   readonly noAddress: string | undefined;
-  run(work: NodeWork, input: object): void | Promise<void>;
+  run(work: NodeCommandRuntime, input: object): void | Promise<void>;
 }
 
 /** A command prefix that groups subcommands, such as `device`. */
@@ -122,9 +122,9 @@ export type NoFields = Record<symbol, never>;
 
 /** Declares a command that runs while it is connected to a node. */
 export function defineCommand<Usage extends string, S extends Shape = NoFields>(
-  declaration: CommandDeclaration<Usage, S, GuestWork>,
+  declaration: CommandDeclaration<Usage, S, GuestCommandRuntime>,
 ): Command;
-export function defineCommand(declaration: CommandDeclaration<string, NoFields, GuestWork>): Command {
+export function defineCommand(declaration: CommandDeclaration<string, NoFields, GuestCommandRuntime>): Command {
   return defineNodeCommand({
     ...declaration,
     run: (work, input) => work.connect(async (connected) => declaration.run(connected, input)),
@@ -133,16 +133,16 @@ export function defineCommand(declaration: CommandDeclaration<string, NoFields, 
 
 /** Declares a command that decides by itself whether it connects to a node. */
 export function defineNodeCommand<Usage extends string, S extends Shape = NoFields>(
-  declaration: CommandDeclaration<Usage, S, NodeWork>,
+  declaration: CommandDeclaration<Usage, S, NodeCommandRuntime>,
 ): Command;
-export function defineNodeCommand(declaration: CommandDeclaration<string, NoFields, NodeWork>): Command {
+export function defineNodeCommand(declaration: CommandDeclaration<string, NoFields, NodeCommandRuntime>): Command {
   const { flags, noAddress } = declaration;
   return { ...declaration, kind: 'command', inputs: flags?.shape ?? {}, usesNode: true, noAddress };
 }
 
 /** Declares a command that needs no node. */
 export function defineLocalCommand<Usage extends string, S extends Shape = NoFields>(
-  declaration: CommandDeclaration<Usage, S, Work>,
+  declaration: CommandDeclaration<Usage, S, CommandRuntime>,
 ): Command {
   return { ...defineNodeCommand(declaration), usesNode: false };
 }

@@ -139,13 +139,13 @@ function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefi
       const escaped = text.replaceAll(badCellMark, '_x0015_').replaceAll(paddedMark, '_x0016_');
       return `<${tag} r="${findAttribute(attributes, 'r')}" t="str"><v>${escaped}</v></${tag}>`;
     };
-    const fault = findFault(type, value, content);
-    if (fault !== undefined) return toText(`${badCellMark}cell ${findAttribute(attributes, 'r')} has ${fault}`);
+    const cellError = findCellError(type, value, content);
+    if (cellError !== undefined) return toText(`${badCellMark}cell ${findAttribute(attributes, 'r')} has ${cellError}`);
     if (type === 'd') return fixZone(cell);
     const format = type === 'n' ? formats[Number(findAttribute(attributes, 's') ?? 0)] : undefined;
     const digits = format && /^(\d{1,15})(?:\.0*)?$/.exec(value ?? '')?.[1];
     if (format === undefined || digits === undefined) return cell;
-    return toText(paddedMark + digits + paddedMark + showDigits(digits, format));
+    return toText(paddedMark + digits + paddedMark + formatDigits(digits, format));
   };
   const text = bytesToText(xml);
   return text.includes('sheetData')
@@ -177,7 +177,7 @@ function toNextColumn(letters: string): string {
     : head + String.fromCharCode(letters.charCodeAt(head.length) + 1);
 }
 
-function findFault(type: string, value: string | undefined, content: string): string | undefined {
+function findCellError(type: string, value: string | undefined, content: string): string | undefined {
   if (type === 'e') return `the error ${value ?? ''}: correct it, or empty it`;
   // Only a string result can be empty.
   const hasResult = type === 'inlineStr' || (value !== undefined && (value !== '' || type === 'str'));
@@ -194,7 +194,7 @@ function fixZone(cell: string): string {
 }
 
 /** Applies a number format. Placeholders are filled from the right, and the first one takes all remaining digits. */
-function showDigits(digits: string, format: readonly string[]): string {
+function formatDigits(digits: string, format: readonly string[]): string {
   const left = digits.split('');
   const first = format.findIndex((part) => part === '0' || part === '#');
   return format.reduceRight((shown, part, at) => {

@@ -17,7 +17,7 @@ export interface Terminal {
    * Prompts for a confirmation whose default is no. Resolves with `undefined` on timeout. Defined only for an
    * interactive terminal.
    */
-  readonly confirm?: ((question: string, timeoutMs: number) => Promise<boolean | undefined>) | undefined;
+  readonly confirm?: ((prompt: string, timeoutMs: number) => Promise<boolean | undefined>) | undefined;
   /** Aborts on Ctrl-C and on SIGTERM. */
   readonly signal: AbortSignal;
   /**

@@ -9,8 +9,8 @@ export function textToValue(text: string | undefined, note: (warning: string) =>
   if (text === undefined) return undefined;
   try {
     return parseExactJson(text);
-  } catch (fault) {
-    if (/^\s*[[{"]/.test(text)) note(`the value is sent as a string, because it is not valid JSON: ${String(fault)}`);
+  } catch (error) {
+    if (/^\s*[[{"]/.test(text)) note(`the value is sent as a string, because it is not valid JSON: ${String(error)}`);
     return text;
   }
 }

@@ -10,8 +10,8 @@ export interface MissingNode {
 }
 
 /** The responses of all nodes that have a service. */
-export interface NodeAnswers<Answer> {
-  readonly answers: readonly { readonly node: string; readonly answer: Answer }[];
+export interface NodeResponses<Output> {
+  readonly answers: readonly { readonly node: string; readonly answer: Output }[];
   readonly missing: readonly MissingNode[];
 }
 
@@ -30,13 +30,13 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
 }
 
 /** Calls a method. The response is not validated, because members are trusted to follow the method's types. */
-export function ask<W extends Wire>(
+export function callWire<W extends Wire>(
   rpc: RpcApi,
   wire: W,
   input: WireInput<W>,
   options: InvokeOptions,
 ): Promise<WireOutput<W>>;
-export async function ask(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
+export async function callWire(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
   requireService(rpc, wire.service);
   const { name } = wire.service;
   const [node] = (wire.findAble && (await wire.findAble(input, async () => rpc.instances(name)))) ?? [];
@@ -56,16 +56,16 @@ export function follow(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeO
 }
 
 /** Calls a method on each node that has it. */
-export async function askEach<W extends Wire>(
+export async function callEachNode<W extends Wire>(
   rpc: RpcApi,
   wire: W,
   input: WireInput<W>,
   options: InvokeOptions,
-): Promise<NodeAnswers<WireOutput<W>>> {
+): Promise<NodeResponses<WireOutput<W>>> {
   const results = await Promise.all(
     nodesOf(rpc, wire.service, wire.name).map((node) =>
-      ask(rpc, wire, input, { timeoutMs: 2000, ...options, node }).then(
-        (answer) => ({ node, answer }),
+      callWire(rpc, wire, input, { timeoutMs: 2000, ...options, node }).then(
+        (response) => ({ node, answer: response }),
         (error: unknown) => ({ node, error: errorText(error) }),
       ),
     ),

@@ -58,20 +58,20 @@ export function withRealCommit<Shown extends object>(shown: Shown, real: object)
 }
 
 /** Returns the audit subject of an operation, from its input or its result. */
-export function findSubject(rule: AuditRule, input: unknown, answer: unknown, at?: string): AuditSubject {
+export function findSubject(rule: AuditRule, input: unknown, result: unknown, at?: string): AuditSubject {
   const { subject, isCommit, isBare } = rule;
-  if (isCommit === true && readField(answer, 'dryRun') === true) return 'dry run';
-  if (isCommit === true && isRecord(answer)) return commitToSubject(realCommits.get(answer) ?? answer);
+  if (isCommit === true && readField(result, 'dryRun') === true) return 'dry run';
+  if (isCommit === true && isRecord(result)) return commitToSubject(realCommits.get(result) ?? result);
   const isSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
   const values = isSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
-  const text = joinTexts(values.flat());
+  const text = joinStrings(values.flat());
   if (text !== '' || isCommit !== true) return text;
   // Rejected documents may be unreadable or contain passwords, so only their file names are recorded.
-  const files = joinTexts([input].flat().map((source) => readField(source, 'file')));
+  const files = joinStrings([input].flat().map((source) => readField(source, 'file')));
   return files.slice(0, subjectPartMax) || 'resources';
 }
 
-function joinTexts(values: readonly unknown[]): string {
+function joinStrings(values: readonly unknown[]): string {
   return values.filter((value) => typeof value === 'string' && value !== '').join(' ');
 }
 

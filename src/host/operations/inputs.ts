@@ -33,13 +33,13 @@ export function flag(spelling: string, about: string, { form, traits }: Field = 
 }
 
 /** A non-negative integer. */
-export const whole = count({ min: 0, expected: 'an integer' });
+export const nonNegativeInteger = count({ min: 0, expected: 'an integer' });
 
 /** A point in time. JSON may also give it in milliseconds since 1970, as responses do. */
-export const instant = either([anyText, whole], { expected: 'a date, or milliseconds since 1970' });
+export const instant = either([anyText, nonNegativeInteger], { expected: 'a date, or milliseconds since 1970' });
 
 /** A positive integer. */
-export const aboveZero = count({ expected: 'an integer above 0' });
+export const positiveInteger = count({ expected: 'an integer above 0' });
 
 /** A flag without a value. */
 export const toggle = boolean({ defaultValue: false });
@@ -55,7 +55,7 @@ export const names = list(anyText, { max: 100 });
 
 /** `NAME=VALUE` strings, converted to an object. `what` names the pair in errors. */
 export function pairs(what: string): Field<readonly string[], Readonly<Record<string, string>>, 'defaulted'> {
-  return converted(repeated, (texts) => readPairs(texts, what));
+  return converted(repeated, (strings) => readPairs(strings, what));
 }
 
 /** A value that is passed on unchanged, because the responding node validates it. */

@@ -1,8 +1,8 @@
 import type { CancelToken } from '../../base/cancel.js';
 import type { Clock } from '../../base/clock.js';
-import { findDataFault } from '../../base/data.js';
+import { findDataError } from '../../base/data.js';
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { type JsonEnds, writeJsonToSend } from '../../io/codec/json-writer.js';
+import { type JsonAffixes, writeJsonToSend } from '../../io/codec/json-writer.js';
 import { toJson } from '../../base/plain-json.js';
 import { sleep } from '../../base/time/waiting.js';
 
@@ -63,7 +63,7 @@ export function jsonToMessage(name: string, json: string): string {
 }
 
 /** Returns the prefix and suffix around the JSON of a server-sent event. */
-export function toMessageEnds(name: string): JsonEnds {
+export function toMessageEnds(name: string): JsonAffixes {
   return [`event: ${name}\ndata: `, '\n\n'];
 }
 
@@ -74,7 +74,7 @@ export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'messag
   return {
     code,
     message: withoutCode(message),
-    details: findDataFault(details) === undefined ? details : undefined,
+    details: findDataError(details) === undefined ? details : undefined,
     ran,
   };
 }

@@ -1,5 +1,5 @@
-import type { HeldItems, KeptItems } from '../../cluster/access/held-items.js';
-import type { Principal, Right } from '../../cluster/access/principal.js';
+import type { HeldItems, RetainedItems } from '../../cluster/access/held-items.js';
+import type { Principal, Permission } from '../../cluster/access/principal.js';
 import type { Usage } from '../../cluster/access/usage.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
 
 /** The originator of a request: a console user or a shell user. */
-export interface Asker {
+export interface Requester {
   readonly name: string | undefined;
   /** The devices to which the area `devices` is limited; `undefined` for all. */
   readonly deviceScope: readonly string[] | undefined;
@@ -17,19 +17,19 @@ export interface Asker {
  * A console user with permissions. The `name` in a permission check is a topic without wildcards, a service, a stream
  * or an area.
  */
-export interface RightHolder extends Asker {
+export interface PermissionHolder extends Requester {
   readonly name: string;
   /** The tenant of the user's account. If set, the `node` of the user's requests exposes only that tenant's names. */
   readonly tenant?: string | undefined;
   /** The user's current permissions. */
   readonly principal: Principal;
-  allows(right: Right, name: string): boolean;
+  allows(right: Permission, name: string): boolean;
   /** Throws `unauthorized` unless the user has the permission. */
-  require(right: Right, name: string): void;
+  require(right: Permission, name: string): void;
 }
 
 /** The node whose console received the request, as an operation sees it. */
-export interface AskedNode {
+export interface RequestNode {
   readonly name: string;
   readonly bus: BusApi;
   readonly rpc: RpcApi;
@@ -40,15 +40,15 @@ export interface AskedNode {
 
 /** An HTTP request whose sender has passed the permission check of the operation. */
 export interface OperationRequest {
-  readonly node: AskedNode;
+  readonly node: RequestNode;
   readonly clock: Clock;
   /** Returns the application-facing API of a feature. */
   readonly api: <Api>(feature: { readonly name: string; readonly types?: { readonly api: Api } }) => Api;
-  readonly caller: RightHolder;
+  readonly caller: PermissionHolder;
   /** Returns the options for a call that is cancelled when the client disconnects, or after the `timeout` parameter. */
   readonly options: () => InvokeOptions;
   /** Charges the items of a stream to the caller; see `InvokeOptions`. */
-  readonly holdItems: (kept?: KeptItems) => HeldItems | undefined;
+  readonly holdItems: (retained?: RetainedItems) => HeldItems | undefined;
   /**
    * Tracks, for the heap guard, the memory that the caller holds in the cluster. Undefined for a browser's call, which
    * holds none.
@@ -57,7 +57,7 @@ export interface OperationRequest {
   /** The headers `traceparent` and `tracestate` of the request. */
   readonly trace?: Readonly<Record<string, string>> | undefined;
   /** Calls a method with `options`, propagating `trace`. */
-  readonly invoke: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
+  readonly invoke: <W extends Wire>(wire: W, input: WireInput<W>, defaults?: InvokeOptions) => Promise<WireOutput<W>>;
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;
 }

@@ -4,10 +4,10 @@ import type { MethodDefinition } from '../../cluster/rpc/contract.js';
 import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.js';
 import { assert } from '../../base/assert.js';
 import { ClusterError, readField } from '../../base/errors.js';
-import type { ArgumentsOf, Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
+import type { ArgumentsOf, Command, CommandGroup, GuestCommandRuntime, Lines, NoFields } from '../commands/command.js';
 import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
-import type { Asker, OperationRequest, RelayRequest, RightHolder } from './operation-request.js';
+import type { Requester, OperationRequest, RelayRequest, PermissionHolder } from './operation-request.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
 import { notForTenants, type TenantRule } from './tenant-call.js';
 
@@ -26,34 +26,34 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
   /** @defaultValue the inputs of the operation that have a flag; the arguments are then inputs too */
   readonly flags?: Group<Flags>;
   /** Builds the input of the method. @defaultValue `send` of the operation */
-  send?(input: Input, work: GuestWork): InputOf<W> | Promise<InputOf<W>>;
+  send?(input: Input, work: GuestCommandRuntime): InputOf<W> | Promise<InputOf<W>>;
   /** Formats the result, or each of its rows or items, for a person. `--json` prints the value itself. */
   lines?(value: RowOf<OutputOf<W>>): Lines;
   /** The hint that is printed for an empty list. */
   readonly empty?: string;
   /** Prints instead of `lines`, for a command whose JSON output differs from the result. */
-  show?(work: GuestWork, output: OutputOf<W>, input: Input): void | Promise<void>;
+  show?(work: GuestCommandRuntime, output: OutputOf<W>, input: Input): void | Promise<void>;
 }
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
 
 /** A permission for an area of the console. */
-export type AreaRight = readonly ['view' | 'manage', AdminArea];
+export type AreaPermission = readonly ['view' | 'manage', AdminArea];
 
 /** Checks the caller's permissions that depend on the input. Throws `unauthorized`. */
-type RightCheck<Input> = { check(input: Input, caller: RightHolder): void }['check'];
+type PermissionCheck<Input> = { check(input: Input, caller: PermissionHolder): void }['check'];
 
 /**
  * Who may run an operation. `members`: only nodes and guests, which have the cluster key. `every-login`: everybody who
  * is logged in, because the result contains only what the caller may see.
  */
-type DeclaredRight<Http, Input> =
-  | AreaRight
-  | RightCheck<Input>
+type DeclaredPermission<Http, Input> =
+  | AreaPermission
+  | PermissionCheck<Input>
   | 'every-login'
   | (Http extends Address ? never : 'members');
 
-interface Facts {
+interface OperationInfo {
   /** One line for `--help`, OpenAPI and the reference. */
   readonly summary: string;
   /** A permission that suffices without the area permission, and the input whose value it must list. */
@@ -71,12 +71,12 @@ interface Facts {
 }
 
 /** A request that a person or a tool can make. docs/decisions/0042-declared-operations.md explains the parts. */
-export interface Operation extends Facts {
+export interface Operation extends OperationInfo {
   readonly kind: 'operation';
   readonly http: Address | undefined;
   readonly input: Shape;
   /** The required area permission; `undefined` if the operation needs none. */
-  readonly right: AreaRight | undefined;
+  readonly right: AreaPermission | undefined;
   readonly wire: AnyWire | undefined;
   /** `undefined` if the operation changes nothing. */
   readonly audit: AuditRule | undefined;
@@ -84,8 +84,8 @@ export interface Operation extends Facts {
   /** `undefined` if the operation refuses tenants. */
   readonly tenants?: TenantRule<unknown, unknown> | undefined;
   /** Throws `unauthorized` unless the caller may run the operation. */
-  admit(input: object, caller: RightHolder): void;
-  send(input: object, asker: Asker): unknown;
+  admit(input: object, caller: PermissionHolder): void;
+  send(input: object, requester: Requester): unknown;
   answer(input: object, request: OperationRequest): unknown;
   /** `undefined` if the permission check is all that a command with a login needs to call the method. */
   relay?(input: unknown, request: RelayRequest<unknown, unknown>): unknown;
@@ -96,17 +96,17 @@ type InputOf<W> = W extends Wire ? WireInput<W> : never;
 type RowOf<Output> = Output extends readonly (infer Row)[] ? Row : Output;
 type OutputOf<W> = W extends Wire ? WireOutput<W> : never;
 
-interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
+interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationInfo {
   readonly http?: Http;
   readonly input?: Group<S>;
   /** The permission that is checked before the operation runs. */
-  readonly right: NoInfer<DeclaredRight<Http, ResolvedShape<S>>>;
+  readonly right: NoInfer<DeclaredPermission<Http, ResolvedShape<S>>>;
   /** The method of the built-in service. */
   readonly wire?: W;
   /** Builds the input of the method, if it differs from the input of the operation. */
-  send?(input: ResolvedShape<S>, asker: Asker): InputOf<W>;
+  send?(input: ResolvedShape<S>, requester: Requester): InputOf<W>;
   /** Handles the HTTP request, if that takes more than one call to the method. */
-  answer?(input: ResolvedShape<S>, request: OperationRequest): Answer | Promise<Answer>;
+  answer?(input: ResolvedShape<S>, request: OperationRequest): Result | Promise<Result>;
   /**
    * Calls the method for a command with a login, if input or output must be restricted for the caller. It MUST enforce
    * the same restrictions as `answer`.
@@ -143,13 +143,13 @@ type Complete<S extends Shape, W, Http> = W extends Wire
 export interface TypedOperation<
   Http extends Address | undefined,
   Input,
-  Answer,
+  Result,
   W extends AnyWire | undefined,
 > extends Operation {
   readonly http: Http;
   readonly wire: W;
   /** Never set: it only carries the types. For server-sent events, `answer` is the data of the main event. */
-  readonly types?: { readonly input: Input; readonly answer: Answer extends Live<infer Item> ? Item : Answer };
+  readonly types?: { readonly input: Input; readonly answer: Result extends Live<infer Item> ? Item : Result };
 }
 
 /** Declares an operation. */
@@ -157,7 +157,7 @@ export function defineOperation<
   Http extends Address | undefined = undefined,
   S extends Shape = NoFields,
   W extends AnyWire | undefined = undefined,
-  Answer = OutputOf<W>,
+  Result = OutputOf<W>,
   Usage extends string = string,
   Flags extends Shape = S,
 >(
@@ -165,11 +165,11 @@ export function defineOperation<
     Http,
     S,
     W,
-    Answer,
+    Result,
     PlainCommand<Usage, Flags, ArgumentsOf<Usage> & ResolvedShape<Flags>, W>
   > &
     NoInfer<Complete<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
-): TypedOperation<Http, GivenShape<S>, Answer, W>;
+): TypedOperation<Http, GivenShape<S>, Result, W>;
 export function defineOperation(
   declaration: Declaration<Address | undefined, Shape, AnyWire, unknown, PlainCommand>,
 ): object {
@@ -187,7 +187,7 @@ export function defineOperation(
     right: typeof right === 'object' ? right : undefined,
     admit: (given, caller) => {
       if (caller.tenant !== undefined && declaration.tenants === undefined) throw notForTenants();
-      const named = findNamedRight(operation, caller);
+      const named = findNamedPermission(operation, caller);
       const name = named && readField(given, named[1]);
       if (named !== undefined && typeof name === 'string') caller.require(named[0], name);
       else admit(right, given, caller);
@@ -206,7 +206,10 @@ export function defineOperation(
 /**
  * Returns the `namedRight` of an operation if the caller must rely on it, because it does not have the area permission.
  */
-export function findNamedRight({ right, namedRight }: Operation, caller: RightHolder): Operation['namedRight'] {
+export function findNamedPermission(
+  { right, namedRight }: Operation,
+  caller: PermissionHolder,
+): Operation['namedRight'] {
   if (namedRight === undefined || right === undefined || caller.allows(...right)) return undefined;
   return caller.principal.hasAny(namedRight[0]) ? namedRight : undefined;
 }
@@ -214,12 +217,12 @@ export function findNamedRight({ right, namedRight }: Operation, caller: RightHo
 /**
  * Describes the permissions of an operation for OpenAPI and the reference; `undefined` if it needs no area permission.
  */
-export function describeRight({ right, namedRight }: Operation): string | undefined {
+export function describePermissions({ right, namedRight }: Operation): string | undefined {
   const other = namedRight === undefined ? '' : ` or \`${namedRight[0]}: [${namedRight[1].toUpperCase()}]\``;
   return right && `\`${right[0]}: [${right[1]}]\`${other}`;
 }
 
-function admit(right: DeclaredRight<undefined, object>, input: object, caller: RightHolder): void {
+function admit(right: DeclaredPermission<undefined, object>, input: object, caller: PermissionHolder): void {
   if (typeof right === 'function') right(input, caller);
   else if (typeof right === 'object') caller.require(...right);
   else if (right !== 'every-login') {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { writeJson } from '../../io/codec/json-writer.js';
 import { toJson } from '../../base/plain-json.js';
-import { optional, whole } from './inputs.js';
+import { optional, nonNegativeInteger } from './inputs.js';
 
 /** One page of a long list. */
 export interface Rows<Row> {
@@ -15,22 +15,22 @@ const rowsMax = 500;
 const rowBytesMax = 512 * 1024;
 
 /** The input `limit` of every list. */
-export const limit = optional(`maximum number of rows, up to ${rowsMax}; 100 by default`, whole);
+export const limit = optional(`maximum number of rows, up to ${rowsMax}; 100 by default`, nonNegativeInteger);
 
 /** The inputs of a list that comes in pages. */
 export const page = { after: optional('next of the page before, or else the name of its last row'), limit };
 
 /** The number of rows for the input `limit`. */
-export function countRows(wanted = 100): number {
-  return Math.max(1, Math.min(wanted, rowsMax));
+export function countRows(requested = 100): number {
+  return Math.max(1, Math.min(requested, rowsMax));
 }
 
 /** Reads the first items of a long list, and ends the call. */
-export async function takeRows<Row>(items: AsyncIterable<Row> | Iterable<Row>, wanted?: number): Promise<Rows<Row>> {
+export async function takeRows<Row>(items: AsyncIterable<Row> | Iterable<Row>, requested?: number): Promise<Rows<Row>> {
   const rows: Row[] = [];
   let bytes = 0;
   for await (const item of items) {
-    if (rows.length >= countRows(wanted) || bytes > rowBytesMax) return { rows, hasMore: true };
+    if (rows.length >= countRows(requested) || bytes > rowBytesMax) return { rows, hasMore: true };
     rows.push(item);
     bytes += toJson(item).length;
   }
@@ -44,21 +44,25 @@ const writtenPages = new WeakMap<object, string>();
  * `findPageJson` returns the result. When the byte limit is reached, it does not read another row to see whether there
  * is one.
  */
-export async function takeHeavyRows<Row>(clock: Clock, items: AsyncIterable<Row>, wanted?: number): Promise<Rows<Row>> {
-  const [rows, texts]: [Row[], string[]] = [[], []];
+export async function takeHeavyRows<Row>(
+  clock: Clock,
+  items: AsyncIterable<Row>,
+  requested?: number,
+): Promise<Rows<Row>> {
+  const [rows, jsonRows]: [Row[], string[]] = [[], []];
   let [bytes, hasMore] = [0, false];
   for await (const item of items) {
-    hasMore = rows.length >= countRows(wanted);
+    hasMore = rows.length >= countRows(requested);
     if (hasMore) break;
     const text = await writeJson(clock, item);
     rows.push(item);
-    texts.push(text);
+    jsonRows.push(text);
     bytes += text.length;
     hasMore = bytes > rowBytesMax;
     if (hasMore) break;
   }
   const taken = { rows, hasMore };
-  writtenPages.set(taken, `{"rows":[${texts.join(',')}],"hasMore":${hasMore}}`);
+  writtenPages.set(taken, `{"rows":[${jsonRows.join(',')}],"hasMore":${hasMore}}`);
   return taken;
 }
 

@@ -15,7 +15,7 @@ export interface TenantCall<Input, Output> {
    * Translates a result or stream item to the tenant's names, and removes the data of others. `undefined` drops an
    * item.
    */
-  output(answer: Output, tenant: string): Output | undefined;
+  output(result: Output, tenant: string): Output | undefined;
   /** Call only the console's own node, because an older node would ignore part of the input. */
   readonly isLocal?: true;
 }

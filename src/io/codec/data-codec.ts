@@ -1,7 +1,7 @@
 import {
   type CheckWide,
-  type DataFault,
-  findDataFault,
+  type DataError,
+  findDataError,
   isData,
   notData,
   type Replacer,
@@ -31,15 +31,15 @@ export function toEncodable(value: unknown, replace: Replacer = encodeInstance):
   }
   // Search without envelopes, which would appear in the path. If that finds no error, their extra nesting levels were
   // the cause.
-  const fault = findDataFault(value, replace === wrapInstance ? encodeInstance : replace);
-  throw dataError(fault ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
+  const problem = findDataError(value, replace === wrapInstance ? encodeInstance : replace);
+  throw dataError(problem ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
 }
 
 /**
  * Returns the value as another node would receive it, or the value itself if it is plain data. Throws `invalid-value`.
  */
 export function toReceived(value: unknown): unknown {
-  return findDataFault(value) === undefined ? value : unwrapInstances(toEncodable(value, wrapInstance));
+  return findDataError(value) === undefined ? value : unwrapInstances(toEncodable(value, wrapInstance));
 }
 
 let conversionCount = 0;
@@ -85,9 +85,9 @@ export function checkWidth(name: string, count: number): void {
 }
 
 /** The error for a value that a codec cannot carry. */
-export function dataError(fault: DataFault): ClusterError {
-  const where = fault.path === '' ? 'the value' : fault.path;
-  return new ClusterError('invalid-value', `${where}: ${fault.why}`, { details: [fault] });
+export function dataError(problem: DataError): ClusterError {
+  const where = problem.path === '' ? 'the value' : problem.path;
+  return new ClusterError('invalid-value', `${where}: ${problem.why}`, { details: [problem] });
 }
 
 /** The error for bytes that a codec cannot read. */

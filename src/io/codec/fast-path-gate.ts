@@ -13,7 +13,7 @@ export class FastPathGate {
   /** Returns whether to try the fast path. Each call counts as a failure until `succeed` is called. */
   isWorthTrying(): boolean {
     this.#failures += 1;
-    return this.#failures <= this.#failuresMax || this.#failures % oneIn === 0;
+    return this.#failures <= this.#failuresMax || this.#failures % probeInterval === 0;
   }
 
   succeed(): void {
@@ -21,4 +21,4 @@ export class FastPathGate {
   }
 }
 
-const oneIn = 16;
+const probeInterval = 16;

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { findJsonFault } from '../../base/json-data.js';
+import { findJsonError } from '../../base/json-data.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
@@ -15,10 +15,10 @@ export const jsonCodec: Codec = {
   name: 'application/json',
   encode(value: unknown): Uint8Array {
     try {
-      if (findJsonFault(value) === undefined) return textToBytes(JSON.stringify(value));
+      if (findJsonError(value) === undefined) return textToBytes(JSON.stringify(value));
       const data = toEncodable(value);
-      const fault = findJsonFault(data);
-      if (fault !== undefined) throw dataError(fault);
+      const problem = findJsonError(data);
+      if (problem !== undefined) throw dataError(problem);
       return textToBytes(JSON.stringify(data));
     } catch (error) {
       // A getter of the value threw.
@@ -37,7 +37,7 @@ export const foreignJsonCodec: Codec = {
   encode(value: unknown): Uint8Array {
     try {
       // The check costs less than the replacer of `toJson`.
-      const text = findJsonFault(value) === undefined ? JSON.stringify(value) : toJson(toEncodable(value));
+      const text = findJsonError(value) === undefined ? JSON.stringify(value) : toJson(toEncodable(value));
       return textToBytes(text);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
@@ -62,7 +62,7 @@ function decodeWith(parse: (text: string) => unknown, bytes: Uint8Array): unknow
   } catch (error) {
     throw malformed('application/json', 'it cannot be read', error);
   }
-  const fault = findJsonFault(value);
-  if (fault !== undefined) throw malformed('application/json', `${fault.path} ${fault.why}`);
+  const problem = findJsonError(value);
+  if (problem !== undefined) throw malformed('application/json', `${problem.path} ${problem.why}`);
   return value;
 }

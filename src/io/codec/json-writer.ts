@@ -10,12 +10,12 @@ import { isPlainObject } from '../../base/data.js';
 import { stringify, toJson } from '../../base/plain-json.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
-import { eachPiece, TextBytes } from './text-bytes.js';
+import { eachChunk, Utf8Builder } from './text-bytes.js';
 import { wasWide } from './wide-objects.js';
 
 /** Steps per chunk. Writing a chunk takes a few milliseconds. */
-const stepsPerPiece = 16_384;
-const answerSteps = 4 * stepsPerPiece;
+const stepsPerChunk = 16_384;
+const responseSteps = 4 * stepsPerChunk;
 const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerNumberedField] = [2, 16, 3, 4];
 /** Nesting limit, deeper than any valid data. Anything below it is passed to `toJson`, which detects cycles. */
 const depthMax = 100;
@@ -32,58 +32,58 @@ export function writeJson(clock: Clock, value: unknown): string | Promise<string
  * Like `writeJson`, with a higher threshold for a response. A handler may return an object that it keeps changing, so
  * only a very long one is written asynchronously.
  */
-export function writeAnswerJson(clock: Clock, value: unknown): string | Promise<string> {
-  return findShortJson(value, answerSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
+export function writeResponseJson(clock: Clock, value: unknown): string | Promise<string> {
+  return findShortJson(value, responseSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
 /** The strings to write before and after the JSON of a value. */
-export type JsonEnds = readonly [before: string, after: string];
+export type JsonAffixes = readonly [before: string, after: string];
 
-const noEnds: JsonEnds = ['', ''];
+const noAffixes: JsonAffixes = ['', ''];
 
 /**
  * `writeJson` for a socket. A long value is returned as UTF-8, because the socket would encode a string in one blocking
  * step.
  */
-export function writeJsonToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
-  return writeToSend(clock, value, ends, stepsPerPiece);
+export function writeJsonToSend(clock: Clock, value: unknown, ends = noAffixes): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, ends, stepsPerChunk);
 }
 
-/** Like `writeJsonToSend`, with the threshold of `writeAnswerJson`. */
-export function writeAnswerToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
-  return writeToSend(clock, value, ends, answerSteps);
+/** Like `writeJsonToSend`, with the threshold of `writeResponseJson`. */
+export function writeResponseToSend(clock: Clock, value: unknown, ends = noAffixes): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, ends, responseSteps);
 }
 
-function writeToSend(clock: Clock, value: unknown, ends: JsonEnds, steps: number): string | Promise<Uint8Array> {
+function writeToSend(clock: Clock, value: unknown, ends: JsonAffixes, steps: number): string | Promise<Uint8Array> {
   const json = findShortJson(value, steps);
   return json === undefined ? findCodecQueue(clock).run(toJsonBytesInSlices(value, ends)) : ends[0] + json + ends[1];
 }
 
 /** The result of `toJson`, or `undefined` if that would take long. */
-export function findShortJson(value: unknown, steps = stepsPerPiece): string | undefined {
-  const piece = new Piece({ steps, isStandard: false });
-  return piece.add(value, 0) ? piece.write(value) : undefined;
+export function findShortJson(value: unknown, steps = stepsPerChunk): string | undefined {
+  const chunk = new Chunk({ steps, isStandard: false });
+  return chunk.add(value, 0) ? chunk.write(value) : undefined;
 }
 
 /** Whether `toJson` of a value would take long. */
 export function isLongJson(value: unknown): boolean {
-  return !new Piece({ steps: stepsPerPiece, isStandard: false }).add(value, 0);
+  return !new Chunk({ steps: stepsPerChunk, isStandard: false }).add(value, 0);
 }
 
 /** Whether `JSON.stringify` of a value would take long, by the threshold for responses. */
 export function isLongToStringify(value: unknown): boolean {
-  return !new Piece({ steps: answerSteps, isStandard: true }).add(value, 0);
+  return !new Chunk({ steps: responseSteps, isStandard: true }).add(value, 0);
 }
 
 /** `toJson` that yields regularly. */
-export function* toJsonInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
+export function* toJsonInSlices(value: unknown, steps = stepsPerChunk): Sliced<string> {
   let json = '';
   yield* writeValue(value, { steps, isStandard: false, put: (part) => void (json += part) }, 0);
   return json;
 }
 
 /** Like `toJsonInSlices`, but returns UTF-8. */
-export function toJsonBytesInSlices(value: unknown, ends = noEnds, steps = stepsPerPiece): Sliced<Uint8Array> {
+export function toJsonBytesInSlices(value: unknown, ends = noAffixes, steps = stepsPerChunk): Sliced<Uint8Array> {
   return writeUtf8(value, { steps, isStandard: false }, ends);
 }
 
@@ -91,8 +91,8 @@ export function toJsonBytesInSlices(value: unknown, ends = noEnds, steps = steps
  * `JSON.stringify` for an object or array, which yields regularly and returns UTF-8. Unlike `toJson`, it writes a
  * number for each byte, leaves maps and sets empty, and throws for a bigint.
  */
-export function stringifyInSlices(value: unknown, steps = stepsPerPiece): Sliced<Uint8Array> {
-  return writeUtf8(value, { steps, isStandard: true }, noEnds);
+export function stringifyInSlices(value: unknown, steps = stepsPerChunk): Sliced<Uint8Array> {
+  return writeUtf8(value, { steps, isStandard: true }, noAffixes);
 }
 
 interface Style {
@@ -107,8 +107,8 @@ interface Output extends Style {
   readonly put: (part: string) => void;
 }
 
-function* writeUtf8(value: unknown, style: Style, [before, after]: JsonEnds): Sliced<Uint8Array> {
-  const bytes = new TextBytes();
+function* writeUtf8(value: unknown, style: Style, [before, after]: JsonAffixes): Sliced<Uint8Array> {
+  const bytes = new Utf8Builder();
   bytes.add(before);
   yield* writeValue(value, { ...style, put: bytes.add }, 0);
   bytes.add(after);
@@ -116,8 +116,8 @@ function* writeUtf8(value: unknown, style: Style, [before, after]: JsonEnds): Sl
 }
 
 function* writeValue(value: unknown, output: Output, depth: number): Sliced<void> {
-  const piece = new Piece(output);
-  if (piece.add(value, depth)) output.put(piece.write(value));
+  const chunk = new Chunk(output);
+  if (chunk.add(value, depth)) output.put(chunk.write(value));
   else {
     yield;
     yield* writeLong(value, output, depth);
@@ -125,7 +125,7 @@ function* writeValue(value: unknown, output: Output, depth: number): Sliced<void
 }
 
 function* writeLong(value: unknown, output: Output, depth: number): Sliced<void> {
-  if (typeof value === 'string') yield* writeText(value, output);
+  if (typeof value === 'string') yield* writeString(value, output);
   else if (value instanceof Uint8Array && !output.isStandard) yield* writeBytes(value, output);
   // A Node `Buffer`.
   else if (value instanceof Uint8Array && hasOwnJson(value)) yield* writeMembers(value, bufferForm, output, depth + 1);
@@ -140,7 +140,7 @@ function writeWhole(value: unknown, { isStandard }: Style): string {
 }
 
 /** Estimates the cost of the values that are written together, up to the budget of one chunk. */
-class Piece {
+class Chunk {
   readonly #style: Style;
   #left: number;
   /** True while plain `JSON.stringify` can write the chunk without a replacer, which is several times faster. */
@@ -201,7 +201,7 @@ class Piece {
 
 /** How the members of a list or an object are counted and written. */
 interface Form<Member> {
-  readonly ends: JsonEnds;
+  readonly ends: JsonAffixes;
   readonly toValue: (member: Member) => unknown;
   readonly toName: (member: Member) => string;
   readonly join: (members: Member[]) => object;
@@ -221,7 +221,7 @@ const objectForm: Form<readonly [string, unknown]> = {
  * recursively.
  */
 function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output: Output, depth: number): Sliced<void> {
-  let [comma, piece, members]: [string, Piece, Member[]] = ['', new Piece(output), []];
+  let [comma, chunk, members]: [string, Chunk, Member[]] = ['', new Chunk(output), []];
   const begin = (part: string): void => {
     output.put(comma + part);
     comma = ',';
@@ -230,35 +230,35 @@ function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output
     if (json.length > 2) begin(json.slice(1, -1));
   };
   const flush = (): void => {
-    putInside(piece.write(form.join(members)));
-    [piece, members] = [new Piece(output), []];
+    putInside(chunk.write(form.join(members)));
+    [chunk, members] = [new Chunk(output), []];
   };
   output.put(form.ends[0]);
   for (const member of all) {
-    if (piece.add(member, depth)) {
+    if (chunk.add(member, depth)) {
       members.push(member);
       continue;
     }
     flush();
     yield;
-    if (piece.add(member, depth)) members.push(member);
+    if (chunk.add(member, depth)) members.push(member);
     else {
       const value = form.toValue(member);
-      if (canCut(value, output)) {
+      if (canSplit(value, output)) {
         begin(form.toName(member));
         yield* writeValue(value, output, depth);
       } else putInside(writeWhole(form.join([member]), output));
-      piece = new Piece(output);
+      chunk = new Chunk(output);
     }
   }
   flush();
   output.put(form.ends[1]);
 }
 
-function* writeText(text: string, { put, steps }: Output): Sliced<void> {
+function* writeString(text: string, { put, steps }: Output): Sliced<void> {
   put('"');
-  for (const piece of eachPiece(text, steps * charactersPerStep)) {
-    put(JSON.stringify(piece).slice(1, -1));
+  for (const chunk of eachChunk(text, steps * charactersPerStep)) {
+    put(JSON.stringify(chunk).slice(1, -1));
     yield;
   }
   put('"');
@@ -266,10 +266,10 @@ function* writeText(text: string, { put, steps }: Output): Sliced<void> {
 
 /** Writes bytes as base64. The size of a chunk is a multiple of three, so that only the last one has padding. */
 function* writeBytes(bytes: Uint8Array, { put, steps }: Output): Sliced<void> {
-  const pieceBytes = steps * bytesPerStep;
+  const chunkBytes = steps * bytesPerStep;
   put('{"base64":"');
-  for (let from = 0; from < bytes.length; from += pieceBytes) {
-    put(bytesToBase64(bytes.subarray(from, from + pieceBytes)));
+  for (let from = 0; from < bytes.length; from += chunkBytes) {
+    put(bytesToBase64(bytes.subarray(from, from + chunkBytes)));
     yield;
   }
   put('"}');
@@ -286,7 +286,7 @@ function* eachField(object: object): Iterable<readonly [string, unknown]> {
  * Whether a value can be written in chunks. Any other value may have no JSON at all, in which case its field is
  * omitted.
  */
-function canCut(value: unknown, style: Style): boolean {
+function canSplit(value: unknown, style: Style): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'string';
   return value instanceof Uint8Array || hasMembers(value, style);
 }

@@ -19,14 +19,14 @@ const heavyBytes = 2_097_152;
 /** Approximate size of the entries of one generation, most of it outside the heap. */
 const generationBytes = 33_554_432;
 /** Maximum number of other values in a message that contains a known value. */
-const aroundPartsMax = 256;
+const messagePartsMax = 256;
 /**
  * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, and
  * a program may hold on to a known value forever.
  */
 const searchesMax = 2_000_000;
 
-interface Note {
+interface CacheEntry {
   readonly bytes: Uint8Array;
   /** Detects changes to the value. Strings have no snapshot, because they are immutable. */
   readonly snapshot?: ValueSnapshot;
@@ -34,17 +34,17 @@ interface Note {
 
 interface Found {
   readonly value: unknown;
-  readonly note: Note;
+  readonly note: CacheEntry;
   readonly depth: number;
 }
 
-let [newer, older] = [new WeakMap<object, Note>(), new WeakMap<object, Note>()];
+let [newer, older] = [new WeakMap<object, CacheEntry>(), new WeakMap<object, CacheEntry>()];
 let newerBytes = 0;
 /**
  * The entry of the newest heavy string. A string cannot be a weak key, so the entry is keyed by its bytes, and lasts
  * only while they are alive.
  */
-let newestText: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
+let newestString: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
 /** Number of known values that have not been garbage collected. While it is 0, encoders skip the search. */
 let liveCount = 0;
 let searchesLeft = 0;
@@ -56,7 +56,7 @@ export function isHeavy(value: unknown): boolean {
 }
 
 /** `isHeavy` for a string. False for all other values. */
-export function isHeavyText(value: unknown): value is string {
+export function isHeavyString(value: unknown): value is string {
   return typeof value === 'string' && value.length > heavyBytes / 2;
 }
 
@@ -75,7 +75,7 @@ export function* rememberBytes(
 ): Sliced<void> {
   if (!isSelfContained(bytes)) return;
   // Do not yield after this: the weakly held bytes of a string are only sure to survive the current turn.
-  if (isHeavyText(value)) rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
+  if (isHeavyString(value)) rememberString(value, isLent ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
   const snapshot = before ?? (yield* ValueSnapshot.take(value));
@@ -86,8 +86,8 @@ export function* rememberBytes(
   yield;
 }
 
-function rememberText(text: string, bytes: Uint8Array): void {
-  newestText = { bytes: new WeakRef(bytes), byBytes: new WeakMap([[bytes, text]]) };
+function rememberString(text: string, bytes: Uint8Array): void {
+  newestString = { bytes: new WeakRef(bytes), byBytes: new WeakMap([[bytes, text]]) };
   searchWhileAlive(bytes);
 }
 
@@ -102,7 +102,7 @@ function searchWhileAlive(key: object): void {
  * `rememberBytes`.
  */
 export function findKnownBytes(value: unknown): Uint8Array | undefined {
-  return liveCount === 0 ? undefined : findNote(value)?.bytes;
+  return liveCount === 0 ? undefined : findEntry(value)?.bytes;
 }
 
 /**
@@ -118,9 +118,9 @@ export function packKnown(message: unknown): Uint8Array | undefined {
  * values.
  */
 function searchAndPack(message: unknown): Uint8Array | undefined {
-  if (typeof message !== 'object' && !isHeavyText(message)) return undefined;
+  if (typeof message !== 'object' && !isHeavyString(message)) return undefined;
   searchesLeft -= 1;
-  if (searchesLeft === 0) [older, newer, newerBytes, newestText] = [new WeakMap(), new WeakMap(), 0, undefined];
+  if (searchesLeft === 0) [older, newer, newerBytes, newestString] = [new WeakMap(), new WeakMap(), 0, undefined];
   try {
     const found = new Search().run(message);
     if (found === undefined) return undefined;
@@ -136,10 +136,10 @@ function searchAndPack(message: unknown): Uint8Array | undefined {
   }
 }
 
-function findNote(value: unknown): Note | undefined {
+function findEntry(value: unknown): CacheEntry | undefined {
   if (typeof value === 'object' && value !== null) return newer.get(value) ?? older.get(value);
-  const bytes = isHeavyText(value) ? newestText?.bytes.deref() : undefined;
-  return bytes !== undefined && newestText?.byBytes.get(bytes) === value ? { bytes } : undefined;
+  const bytes = isHeavyString(value) ? newestString?.bytes.deref() : undefined;
+  return bytes !== undefined && newestString?.byBytes.get(bytes) === value ? { bytes } : undefined;
 }
 
 /**
@@ -147,7 +147,7 @@ function findNote(value: unknown): Note | undefined {
  * and leaf values.
  */
 class Search {
-  #left = aroundPartsMax;
+  #left = messagePartsMax;
   #found: Found | undefined;
 
   run(message: unknown): Found | undefined {
@@ -157,9 +157,9 @@ class Search {
   #visit(value: unknown, depth: number): boolean {
     this.#left -= 1;
     if (this.#left < 0 || depth >= dataDepthMax) return false;
-    const note = this.#found === undefined ? findNote(value) : undefined;
-    if (note !== undefined) {
-      this.#found = { value, note, depth };
+    const entry = this.#found === undefined ? findEntry(value) : undefined;
+    if (entry !== undefined) {
+      this.#found = { value, note: entry, depth };
       return true;
     }
     return typeof value === 'object' && value !== null ? this.#visitInside(value, depth) : isData(value, depth);

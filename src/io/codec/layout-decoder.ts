@@ -1,4 +1,4 @@
-import { emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import { emptyBytes, retainedBytesMax } from '../../base/bytes.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { generate } from './generate.js';
@@ -43,14 +43,14 @@ export class LayoutDecoder {
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     // `RawReader` retains its last input, so large buffers bypass it.
-    const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= keptBytesMax;
+    const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= retainedBytesMax;
     const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
     if (raw !== undefined) return raw;
     const reader = this.#reader;
     for (const layout of this.#layouts) {
       reader.open(bytes, start, end);
       const value = layout(reader);
-      if (bytes.length > keptBytesMax) reader.open(emptyBytes, 0, 0);
+      if (bytes.length > retainedBytesMax) reader.open(emptyBytes, 0, 0);
       if (value !== undefined) return value;
     }
     const own = bytes.subarray(start, end);

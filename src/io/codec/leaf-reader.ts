@@ -2,7 +2,7 @@ import { emptyBytes } from '../../base/bytes.js';
 import { bytesToText } from '../../base/text.js';
 
 /** Strings up to this length are built directly, which is cheaper than calling the UTF-8 decoder. */
-const shortTextMax = 24;
+const shortStringMax = 24;
 
 /** Reads the common scalar values of MessagePack: numbers, strings of up to 255 bytes, booleans and null. */
 export class LeafReader {
@@ -30,7 +30,7 @@ export class LeafReader {
     this.at = at + 1;
     if (kind < 0x80) return kind;
     if (kind >= 0xe0) return kind - 0x100;
-    if (kind >= 0xa0 && kind < 0xc0) return this.#text(at + 1, kind - 0xa0);
+    if (kind >= 0xa0 && kind < 0xc0) return this.#string(at + 1, kind - 0xa0);
     this.at += payloadBytes[kind] ?? 0;
     return this.at > this.end ? undefined : this.#sized(kind, at + 1);
   }
@@ -53,7 +53,7 @@ export class LeafReader {
       case 0xd2:
         return view.getInt32(at);
       case 0xd9:
-        return this.#text(at + 1, view.getUint8(at));
+        return this.#string(at + 1, view.getUint8(at));
       case 0xc0:
         return null;
       case 0xc2:
@@ -65,7 +65,7 @@ export class LeafReader {
     }
   }
 
-  #text(start: number, length: number): string | undefined {
+  #string(start: number, length: number): string | undefined {
     const end = start + length;
     if (end > this.end) return undefined;
     this.at = end;
@@ -87,7 +87,7 @@ export class LeafReader {
 }
 
 /** Reusable arrays of character codes, one for each string length. */
-const codeLists = Array.from({ length: shortTextMax + 1 }, (_, length) => Array.from({ length }, () => 0));
+const codeLists = Array.from({ length: shortStringMax + 1 }, (_, length) => Array.from({ length }, () => 0));
 
 /** Number of fixed bytes that follow each MessagePack type byte. */
 const payloadBytes = new Uint8Array(256);

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { PayloadView } from '../../base/payload-view.js';
-import { HeldWorks } from '../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../base/time/held-works.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { rememberBytes } from './known-bytes.js';
@@ -67,27 +67,27 @@ export function toQueueDecoder(codec: LaneCodec): QueueDecoder {
  * and their bytes are cached by `rememberBytes`. The queue never rejects a value.
  */
 export class LongValueQueue implements ValueQueue {
-  readonly #held: HeldWorks;
+  readonly #tasks: OrderedTaskQueue;
   readonly #decoder: QueueDecoder;
   readonly #receiver: ValueReceiver;
   #isOpen = true;
 
   constructor(clock: Clock, decoder: QueueDecoder, receiver: ValueReceiver) {
-    this.#held = new HeldWorks(findCodecQueue(clock));
+    this.#tasks = new OrderedTaskQueue(findCodecQueue(clock));
     this.#decoder = decoder;
     this.#receiver = receiver;
   }
 
   add(payload: PayloadView): void {
     const isLong = isLongValue(payload);
-    const isKept = isLong || !this.#held.isEmpty;
+    const mustRetain = isLong || !this.#tasks.isEmpty;
     // `slice` of a Buffer would not copy.
-    const bytes = isKept && !payload.isOwned ? Uint8Array.prototype.slice.call(payload.data()) : payload.data();
-    this.#held.add(this.#whileOpen(this.#read(bytes, isLong)), bytes.length);
+    const bytes = mustRetain && !payload.isOwned ? Uint8Array.prototype.slice.call(payload.data()) : payload.data();
+    this.#tasks.add(this.#whileOpen(this.#read(bytes, isLong)), bytes.length);
   }
 
   after(run: () => void): void {
-    this.#held.add(this.#whileOpen({ next: () => ({ done: true, value: run() }) }), 0);
+    this.#tasks.add(this.#whileOpen({ next: () => ({ done: true, value: run() }) }), 0);
   }
 
   close(): void {

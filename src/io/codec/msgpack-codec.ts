@@ -10,7 +10,7 @@ import { gcTrigger } from './gc-trigger.js';
 import { packKnown } from './known-bytes.js';
 import {
   type ByteRange,
-  common,
+  commonOptions,
   inlineByte,
   type MsgpackForms,
   pack,
@@ -68,12 +68,12 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly #hasShapes: boolean;
   readonly #copiesBuffers: boolean;
   readonly #plain: Packr;
-  readonly #inline = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
+  readonly #inline = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
   readonly #scanner = new MsgpackScanner();
 
   constructor(isGenerating: boolean, hasShapes: boolean, copyBuffers = true, logger?: Logger) {
     this.onUnknownClass = logger && createUnknownClassWarning(logger);
-    this.#plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true, copyBuffers });
+    this.#plain = new Packr({ ...commonOptions, useRecords: false, mapsAsObjects: true, copyBuffers });
     this.#isGenerating = isGenerating;
     this.#hasShapes = hasShapes;
     this.#copiesBuffers = copyBuffers;
@@ -124,8 +124,8 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {
-    const fault = this.#scanner.scan(range.bytes, range.start, range.end, mode);
-    if (fault !== undefined) throw malformed(this.name, fault);
+    const error = this.#scanner.scan(range.bytes, range.start, range.end, mode);
+    if (error !== undefined) throw malformed(this.name, error);
     if (!this.#copiesBuffers) return unpack(packr, range);
     gcTrigger.count(this.#scanner.arrayBytes);
     const value = unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);

@@ -30,7 +30,7 @@ export class MsgpackCursor {
 
   /** Skips `count` whole values. */
   skip(count = 1): void {
-    this.#pass(count, true);
+    this.#advance(count, true);
   }
 
   /** Moves to the first item of an array, and returns the number of items. Any other value is skipped, and gives 0. */
@@ -53,7 +53,7 @@ export class MsgpackCursor {
   }
 
   #enter(valuesPerUnit: number): number {
-    if (this.#layout().valuesPerUnit === valuesPerUnit) return this.#pass(1, false);
+    if (this.#layout().valuesPerUnit === valuesPerUnit) return this.#advance(1, false);
     this.skip();
     return 0;
   }
@@ -66,7 +66,7 @@ export class MsgpackCursor {
    * Advances over whole values, or over a single token if `isWhole` is false. Returns the number of keys and values
    * that remain to be read.
    */
-  #pass(count: number, isWhole: boolean): number {
+  #advance(count: number, isWhole: boolean): number {
     const bytes = this.#bytes;
     let at = this.#offset;
     let left = count;

@@ -1,5 +1,5 @@
 import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
-import { type ByteWriter, keptBytesMax } from '../../base/bytes.js';
+import { type ByteWriter, retainedBytesMax } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Codec } from './api.js';
 import { malformed } from './data-codec.js';
@@ -33,7 +33,7 @@ export const sharedByte = 2;
 export const compiledByte = 3;
 
 /** The msgpackr options of all forms: preserve types, copy received bytes, and ignore `toJSON`. */
-export const common = {
+export const commonOptions = {
   moreTypes: true,
   copyBuffers: true,
   useBigIntExtension: true,
@@ -46,7 +46,7 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
   try {
     const bytes: Uint8Array = packr.pack(value, RESERVE_START_SPACE + 1);
     bytes[0] = form;
-    return leaveLong(packr, bytes);
+    return releaseLongBuffer(packr, bytes);
   } catch (error) {
     throw ClusterError.from(error, 'invalid-value');
   }
@@ -64,8 +64,8 @@ export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Ar
  * Gives msgpackr a new small buffer after a long result, because it would otherwise retain the large one. Returns
  * `packed`.
  */
-export function leaveLong<Bytes extends Uint8Array>(packr: Packr, packed: Bytes): Bytes {
-  if (packed.length > keptBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(8192));
+export function releaseLongBuffer<Bytes extends Uint8Array>(packr: Packr, packed: Bytes): Bytes {
+  if (packed.length > retainedBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(8192));
   return packed;
 }
 
@@ -102,7 +102,7 @@ function writeLent(packed: Lent, writer: ByteWriter): void {
 
 function packLent(packr: Packr, value: unknown, mode = 0): Lent {
   try {
-    return leaveLong(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE | mode));
+    return releaseLongBuffer(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE | mode));
   } catch (error) {
     throw ClusterError.from(error, 'invalid-value');
   }
@@ -127,7 +127,7 @@ export function unpack(packr: Packr, range: ByteRange): unknown {
     throw malformed('application/msgpack', 'it cannot be read', error);
   } finally {
     // msgpackr retains a view of the last input, so replace a large one.
-    if (range.bytes.length > keptBytesMax) packr.unpack(nilBytes);
+    if (range.bytes.length > retainedBytesMax) packr.unpack(nilBytes);
   }
 }
 

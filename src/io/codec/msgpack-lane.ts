@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import { ByteReader, ByteWriter, keptBytesMax } from '../../base/bytes.js';
+import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.js';
 import { type CheckWide, isData } from '../../base/data.js';
 import { ClusterError } from '../../base/errors.js';
 import { isWellFormed } from '../../base/text.js';
@@ -8,10 +8,10 @@ import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
 import { unwrapInstances } from './class-envelope.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';
 import { gcTrigger } from './gc-trigger.js';
-import { isHeavyText, packKnown } from './known-bytes.js';
+import { isHeavyString, packKnown } from './known-bytes.js';
 import {
   type ByteRange,
-  common,
+  commonOptions,
   compiledByte,
   type MsgpackForms,
   pack,
@@ -86,7 +86,7 @@ export class SharedEncoder implements LaneEncoder {
       : undefined;
     const structures: string[][] = [];
     this.#packr = new Packr({
-      ...common,
+      ...commonOptions,
       structures,
       maxSharedStructures: sharedRecordsMax,
       maxOwnStructures: sharedRecordsMax,
@@ -117,7 +117,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#block = undefined;
     const start = block.length;
     const bytes = this.#write(value, block) ? block.buffer.subarray(start, block.length) : this.#pack(value);
-    if (block.length <= blockBytes / 2 && block.buffer.length <= keptBytesMax) this.#block = block;
+    if (block.length <= blockBytes / 2 && block.buffer.length <= retainedBytesMax) this.#block = block;
     return bytes;
   }
 
@@ -138,14 +138,14 @@ export class SharedEncoder implements LaneEncoder {
     writer.reset();
     // Do not use `writeRaw`: its decoder shares memory among values, but the byte arrays of calls must have their own.
     if (!this.#write(value, writer)) this.#packInto(value, writer);
-    if (writer.length <= lentBytesMax && writer.buffer.length <= keptBytesMax) this.#lent = writer;
+    if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#lent = writer;
     return writer.view();
   }
 
   /** Writes a value that fits no shape and no known records. */
   #packInto(value: unknown, writer: ByteWriter): void {
     const own = this.#check(value);
-    if (this.#isWide) return writer.bytes(this.#packAlone(own));
+    if (this.#isWide) return writer.bytes(this.#packSelfContained(own));
     packInto(this.#packr, own, sharedByte, writer);
     this.needed = this.#definitions.length;
   }
@@ -179,14 +179,14 @@ export class SharedEncoder implements LaneEncoder {
    * its receiver can decode it in slices.
    */
   #packKnown(value: unknown): Uint8Array | undefined {
-    const known = isHeavyText(value) ? this.#codec.encode(value) : packKnown(value);
+    const known = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
     if (known !== undefined) this.needed = 0;
     return known;
   }
 
   #pack(value: unknown): Uint8Array {
     const own = this.#check(value);
-    if (this.#isWide) return this.#packAlone(own);
+    if (this.#isWide) return this.#packSelfContained(own);
     const bytes = pack(this.#packr, own, sharedByte);
     this.needed = this.#definitions.length;
     return bytes;
@@ -205,7 +205,7 @@ export class SharedEncoder implements LaneEncoder {
   /**
    * Encodes a wide object as a map. For a new record, msgpackr allocates an object per field, which takes far longer.
    */
-  #packAlone(value: unknown): Uint8Array {
+  #packSelfContained(value: unknown): Uint8Array {
     const bytes = this.#codec.pack(value);
     this.needed = 0;
     return bytes;
@@ -224,7 +224,7 @@ export class SharedEncoder implements LaneEncoder {
   #isRepeated(keys: readonly string[]): boolean {
     if (keys.length > recordKeysMax) return false;
     const name = keys.join('\u0000');
-    if (name.length > recordTextMax || !isWellFormed(name)) return false;
+    if (name.length > recordKeysLengthMax || !isWellFormed(name)) return false;
     const count = (this.#sightings.get(name) ?? 0) + 1;
     if (this.#sightings.size >= sightingsMax) this.#sightings.clear();
     this.#sightings.set(name, count);
@@ -271,7 +271,7 @@ export class SharedDecoder implements LaneDecoder {
   /** Remaining heap budget of the current value. Undefined if the value is too short to exceed the limit. */
   #heapBytesLeft: number | undefined;
   readonly #packr = new Packr({
-    ...common,
+    ...commonOptions,
     structures: this.#structures,
     maxSharedStructures: sharedRecordsMax,
     maxOwnStructures: sharedRecordsMax,
@@ -284,7 +284,7 @@ export class SharedDecoder implements LaneDecoder {
     this.#isGenerating = isGenerating;
     this.#records = new RecordReader(isGenerating);
     this.#tail = new TailReader((bytes, start, end) => {
-      this.#weigh(bytes, start, end);
+      this.#chargeHeap(bytes, start, end);
       return codec.decodeRange(bytes, start, end);
     });
   }
@@ -300,7 +300,7 @@ export class SharedDecoder implements LaneDecoder {
   }
 
   decode(bytes: Uint8Array, start: number, end: number): unknown {
-    if (bytes.length <= keptBytesMax) return this.#decode(bytes, start, end);
+    if (bytes.length <= retainedBytesMax) return this.#decode(bytes, start, end);
     try {
       return this.#decode(bytes, start, end);
     } finally {
@@ -313,8 +313,8 @@ export class SharedDecoder implements LaneDecoder {
     const form = start < end ? bytes[start] : undefined;
     this.#heapBytesLeft = (end - start) * heapPerByteMax > this.#heapBytesMax ? this.#heapBytesMax : undefined;
     if (form === compiledByte) return this.#decodeShape(bytes, start, end, this.#tail);
-    this.#weigh(bytes, start, end);
-    if (form !== sharedByte) return this.#decodeAlone(bytes, start, end, form);
+    this.#chargeHeap(bytes, start, end);
+    if (form !== sharedByte) return this.#decodeSelfContained(bytes, start, end, form);
     const value = this.#records.read(bytes, start + 1, end);
     if (value !== notRead) return value;
     return this.#unpack({ bytes, start: start + 1, end });
@@ -329,18 +329,18 @@ export class SharedDecoder implements LaneDecoder {
     if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
     // A shape is small, but the values in its tail may be large. The first pass locates them, they are decoded in
     // slices, and the second pass inserts them.
-    const [inner, texts]: [ByteRange[], ByteRange[]] = [[], []];
-    const noteIn = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
+    const [inner, stringRanges]: [ByteRange[], ByteRange[]] = [[], []];
+    const collectInto = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
       ranges.push({ bytes, start, end });
       return '';
     };
-    this.#decodeShape(bytes, 0, bytes.length, new TailReader(noteIn(inner), noteIn(texts)));
+    this.#decodeShape(bytes, 0, bytes.length, new TailReader(collectInto(inner), collectInto(stringRanges)));
     const [values, strings]: [unknown[], string[]] = [[], []];
     for (const { start, end } of inner) {
       if (bytes[start] === sharedByte) throw malformed(this.#codec.name, `it begins with ${sharedByte}`);
       values.push(yield* reader.read(start, end));
     }
-    for (const { start, end } of texts) strings.push(yield* reader.readText(start, end));
+    for (const { start, end } of stringRanges) strings.push(yield* reader.readText(start, end));
     const tail = new TailReader(
       () => values.shift(),
       () => strings.shift() ?? '',
@@ -349,14 +349,14 @@ export class SharedDecoder implements LaneDecoder {
   }
 
   #unpack(range: ByteRange): unknown {
-    const fault = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
-    if (fault !== undefined) throw malformed(this.#codec.name, fault);
+    const error = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
+    if (error !== undefined) throw malformed(this.#codec.name, error);
     gcTrigger.count(this.#scanner.arrayBytes);
     const value = unpack(this.#packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
     return this.#scanner.hasEnvelope ? unwrapInstances(value, this.#codec.onUnknownClass) : value;
   }
 
-  #weigh(bytes: Uint8Array, start: number, end: number): void {
+  #chargeHeap(bytes: Uint8Array, start: number, end: number): void {
     if (this.#heapBytesLeft === undefined) return;
     const form = bytes[start];
     const mode = form === sharedByte ? this.#mode : form === plainByte ? plainMode : inlineMode;
@@ -366,7 +366,7 @@ export class SharedDecoder implements LaneDecoder {
     if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);
   }
 
-  #decodeAlone(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {
+  #decodeSelfContained(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {
     const raw = form === plainByte && looksRaw(bytes, start, end) ? this.#raw.read(bytes, start, end) : undefined;
     return raw ?? this.#codec.decodeRange(bytes, start, end);
   }
@@ -412,11 +412,11 @@ const sightingsNeeded = 2;
 /** Maximum number of key lists whose occurrences are counted. */
 const sightingsMax = 1024;
 /**
- * Maximum number of keys of a numbered record. `recordTextMax` limits their total length. Larger objects carry their
+ * Maximum number of keys of a numbered record. `recordKeysLengthMax` limits their total length. Larger objects carry their
  * keys each time.
  */
 const recordKeysMax = 128;
-const recordTextMax = 4096;
+const recordKeysLengthMax = 4096;
 
 function writeKeys(keys: readonly string[]): Uint8Array {
   const writer = new ByteWriter(64);
@@ -428,7 +428,7 @@ function writeKeys(keys: readonly string[]): Uint8Array {
 function readKeys(count: number, reader: ByteReader): string[] | undefined {
   if (count > recordKeysMax) return undefined;
   const keys: string[] = [];
-  for (let index = 0; index < count && reader.ok; index += 1) keys.push(reader.text(recordTextMax * 3));
+  for (let index = 0; index < count && reader.ok; index += 1) keys.push(reader.text(recordKeysLengthMax * 3));
   const valid = reader.ok && reader.remaining === 0 && !keys.includes('__proto__');
   return valid && new Set(keys).size === keys.length ? keys : undefined;
 }

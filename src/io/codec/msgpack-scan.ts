@@ -20,13 +20,13 @@ export class MsgpackScanner {
   /** Whether the last value contains an instance of a registered class. */
   hasEnvelope = false;
   /** Number of values still expected at each nesting level, up to `#depth`. */
-  readonly #open = new Int32Array(dataDepthMax + 2);
+  readonly #remaining = new Int32Array(dataDepthMax + 2);
   #bytes: Uint8Array = noBytes;
   #at = 0;
   #end = 0;
   #depth = 0;
   /** Number of fields of each record that the current value has defined inline, by record id. */
-  #local: Map<number, number> | undefined;
+  #inlineRecords: Map<number, number> | undefined;
   #mode: ScanMode = plainMode;
   #heapBytes = 0;
   /** Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `weigh`, which turns the estimate off. */
@@ -34,17 +34,17 @@ export class MsgpackScanner {
 
   /**
    * Estimates the heap size of the objects of a value, excluding the contents of strings and byte arrays. It stops soon
-   * after exceeding `most`. Returns an error message if the value is malformed.
+   * after exceeding `bytesMax`. Returns an error message if the value is malformed.
    */
   weigh(
     { bytes, start, end }: { bytes: Uint8Array; start: number; end: number },
     mode: ScanMode,
-    most: number,
+    bytesMax: number,
   ): number | string {
-    this.#heapBytesMax = most;
-    const fault = this.scan(bytes, start, end, mode);
+    this.#heapBytesMax = bytesMax;
+    const error = this.scan(bytes, start, end, mode);
     this.#heapBytesMax = noLimit;
-    return fault === undefined || this.#heapBytes > most ? this.#heapBytes : fault;
+    return error === undefined || this.#heapBytes > bytesMax ? this.#heapBytes : error;
   }
 
   /** Returns an error message, or `undefined` if the bytes are valid. */
@@ -57,25 +57,25 @@ export class MsgpackScanner {
     this.#at = start;
     this.#end = end;
     this.#depth = 0;
-    this.#local = undefined;
+    this.#inlineRecords = undefined;
     this.#mode = mode;
-    this.#open[0] = 1;
-    const fault = this.#walk();
+    this.#remaining[0] = 1;
+    const error = this.#walk();
     this.#bytes = noBytes;
-    return fault ?? (this.#at === end ? undefined : 'there are bytes after the value');
+    return error ?? (this.#at === end ? undefined : 'there are bytes after the value');
   }
 
   #walk(): string | undefined {
     while (this.#depth >= 0) {
-      const left = this.#open[this.#depth] ?? 0;
+      const left = this.#remaining[this.#depth] ?? 0;
       if (left === 0) {
         this.#depth -= 1;
         continue;
       }
-      this.#open[this.#depth] = left - 1;
+      this.#remaining[this.#depth] = left - 1;
       if (this.#at >= this.#end) return truncated;
-      const fault = this.#item(this.#bytes[this.#at++] ?? 0);
-      if (fault !== undefined) return fault;
+      const error = this.#item(this.#bytes[this.#at++] ?? 0);
+      if (error !== undefined) return error;
       if (this.#at > this.#end) return truncated;
     }
     return undefined;
@@ -87,10 +87,10 @@ export class MsgpackScanner {
     if (token < 0x90) return this.#map(token - 0x80);
     if (token < 0xa0) return this.#enter(token - 0x90);
     if (token < 0xc0) return this.#leaf(token - 0xa0, textCost);
-    return this.#marked(token);
+    return this.#typedItem(token);
   }
 
-  #marked(token: number): string | undefined {
+  #typedItem(token: number): string | undefined {
     if (token >= 0xca && token <= 0xd3) return this.#skip(numberBytes[token - 0xca] ?? 0);
     if (token >= 0xd4 && token <= 0xd8) return this.#extension(1 << (token - 0xd4));
     if (token < 0xc4) return token === 0xc1 ? 'an unused token' : undefined;
@@ -130,15 +130,15 @@ export class MsgpackScanner {
     if (count > this.#end - this.#at) return truncated;
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     this.#depth += 1;
-    this.#open[this.#depth] = count;
+    this.#remaining[this.#depth] = count;
     return this.#charge(objectCost + count * itemCost);
   }
 
   #map(count: number): string | undefined {
     // The keys of plain maps become property names. With records, a map becomes a `Map`, whose keys may be anything.
     if (this.#mode.records) return this.#charge(builtInCost + count * fieldCost) ?? this.#enter(count * 2);
-    const fault = this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
-    return count === 0 || fault !== undefined ? fault : this.#object(count);
+    const error = this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
+    return count === 0 || error !== undefined ? error : this.#object(count);
   }
 
   /** Checks the keys and values of a plain map. Each value is checked by a nested walk. */
@@ -146,28 +146,28 @@ export class MsgpackScanner {
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     const outer = this.#depth;
     for (let index = 0; index < count; index += 1) {
-      const fault = this.#key() ?? this.#one(outer);
-      if (fault !== undefined) return fault;
+      const error = this.#key() ?? this.#walkOne(outer);
+      if (error !== undefined) return error;
     }
     this.#depth = outer;
     return undefined;
   }
 
   /** Checks exactly one value, one level below `outer`. */
-  #one(outer: number): string | undefined {
+  #walkOne(outer: number): string | undefined {
     const floor = outer + 1;
     this.#depth = floor;
-    this.#open[floor] = 1;
+    this.#remaining[floor] = 1;
     while (this.#depth >= floor) {
-      const left = this.#open[this.#depth] ?? 0;
+      const left = this.#remaining[this.#depth] ?? 0;
       if (left === 0) {
         this.#depth -= 1;
         continue;
       }
-      this.#open[this.#depth] = left - 1;
+      this.#remaining[this.#depth] = left - 1;
       if (this.#at >= this.#end) return truncated;
-      const fault = this.#item(this.#bytes[this.#at++] ?? 0);
-      if (fault !== undefined) return fault;
+      const error = this.#item(this.#bytes[this.#at++] ?? 0);
+      if (error !== undefined) return error;
     }
     return undefined;
   }
@@ -186,14 +186,14 @@ export class MsgpackScanner {
   }
 
   #record(id: number): string | undefined {
-    const fields = this.#local?.get(id) ?? this.#mode.shared?.[id];
+    const fields = this.#inlineRecords?.get(id) ?? this.#mode.shared?.[id];
     return fields === undefined ? `no record ${id} was defined` : this.#enter(fields);
   }
 
   #extension(length: number): string | undefined {
     const type = this.#bytes[this.#at++] ?? 0;
-    const fault = this.#charge(type === 0 ? 0 : builtInCost);
-    if (fault !== undefined) return fault;
+    const error = this.#charge(type === 0 ? 0 : builtInCost);
+    if (error !== undefined) return error;
     if (type === 0x72 && length === 1) return this.#define();
     if (type === 0x73 && length === 1) {
       // A Set: a filler byte, then an array.
@@ -202,7 +202,7 @@ export class MsgpackScanner {
       return this.#enter(1);
     }
     this.arrayBytes += length;
-    return extensionFault(type, length) ?? this.#skip(length);
+    return findExtensionError(type, length) ?? this.#skip(length);
   }
 
   /** Checks an inline record definition: its id, its keys, and the values of its first use. */
@@ -215,11 +215,11 @@ export class MsgpackScanner {
     if (count < 0) return 'a record without keys';
     if (count > this.#end - this.#at) return truncated;
     for (let index = 0; index < count; index += 1) {
-      const fault = this.#charge(builtInCost) ?? this.#key();
-      if (fault !== undefined) return fault;
+      const error = this.#charge(builtInCost) ?? this.#key();
+      if (error !== undefined) return error;
     }
-    this.#local ??= new Map();
-    this.#local.set(id, count);
+    this.#inlineRecords ??= new Map();
+    this.#inlineRecords.set(id, count);
     return this.#enter(count);
   }
 }
@@ -268,7 +268,7 @@ const numberBytes = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8];
  * Checks the type and length of an extension. Only undefined (0), dates (0xff), typed arrays (0x74) and bigints (0x42)
  * are allowed.
  */
-function extensionFault(type: number, length: number): string | undefined {
+function findExtensionError(type: number, length: number): string | undefined {
   if (type === 0xff || (type === 0 && length === 1)) return undefined;
   if (type === 0x74) return length === 0 ? truncated : undefined;
   if (type !== 0x42) return `extension ${type} is not data`;

@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { malformed, toEncodable } from './data-codec.js';
-import { leaveLong, packBare, unpack } from './msgpack-forms.js';
+import { releaseLongBuffer, packBare, unpack } from './msgpack-forms.js';
 import { MsgpackScanner, plainMode } from './msgpack-scan.js';
 import { packForeignInSlices } from './sliced-writer.js';
 
@@ -24,7 +24,7 @@ class PlainMsgpackCodec implements Codec {
   encode(value: unknown): Uint8Array {
     const own = toEncodable(value);
     try {
-      return leaveLong(this.#packr, this.#packr.pack(toIntegers(own)));
+      return releaseLongBuffer(this.#packr, this.#packr.pack(toIntegers(own)));
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
@@ -39,8 +39,8 @@ class PlainMsgpackCodec implements Codec {
   }
 
   decode(bytes: Uint8Array): unknown {
-    const fault = this.#scanner.scan(bytes, 0, bytes.length, plainMode);
-    if (fault !== undefined) throw malformed(this.name, fault);
+    const error = this.#scanner.scan(bytes, 0, bytes.length, plainMode);
+    if (error !== undefined) throw malformed(this.name, error);
     return unpack(this.#packr, { bytes, start: 0, end: bytes.length });
   }
 }

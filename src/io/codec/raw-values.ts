@@ -58,8 +58,8 @@ export function looksRaw(bytes: Uint8Array, start: number, end: number): boolean
  * neighbouring values. `BusEvent.value` documents this for users.
  */
 export class RawReader {
-  readonly #small = new Blocks(smallBlockBytes);
-  readonly #large = new Blocks(largeBlockBytes);
+  readonly #small = new BlockAllocator(smallBlockBytes);
+  readonly #large = new BlockAllocator(largeBlockBytes);
 
   /** Reads a value that `looksRaw` has accepted. Returns `undefined` if its length field is wrong. */
   read(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
@@ -73,17 +73,17 @@ export class RawReader {
     if (!isBuffer) length -= 1;
     if (length !== end - from) return undefined;
     gcTrigger.count(length);
-    if (length > largeBlockBytes / sharesMin) {
+    if (length > largeBlockBytes / copiesPerBlockMin) {
       const own = new Uint8Array(bytes.subarray(from, end));
       return isBuffer ? Buffer.from(own.buffer) : own;
     }
-    const blocks = length > smallBlockBytes / sharesMin ? this.#large : this.#small;
+    const blocks = length > smallBlockBytes / copiesPerBlockMin ? this.#large : this.#small;
     return blocks.copy(bytes, from, length, isBuffer);
   }
 }
 
 /** A bump allocator that places several copies in one block of memory. */
-class Blocks {
+class BlockAllocator {
   readonly #blockBytes: number;
   #block = new Uint8Array(0);
   #memory: ArrayBufferLike = this.#block.buffer;
@@ -128,4 +128,4 @@ const bufferPrototype = Buffer.prototype;
 const smallBlockBytes = 8192;
 const largeBlockBytes = 16_384;
 /** Minimum number of copies that fit into one block. */
-const sharesMin = 4;
+const copiesPerBlockMin = 4;

@@ -37,7 +37,7 @@ export class RecordReader {
   /** Returns the value, or `notRead`. */
   read(bytes: Uint8Array, start: number, end: number): unknown {
     if (!this.#gate.isWorthTrying()) return notRead;
-    if (bytes !== this.#bytes) this.#look(bytes);
+    if (bytes !== this.#bytes) this.#setBytes(bytes);
     this.#start = start;
     this.#at = start;
     this.#end = end;
@@ -45,22 +45,22 @@ export class RecordReader {
     this.#isFailed = false;
     this.#run = '';
     const value = this.next();
-    if (!this.#isWhole()) return notRead;
+    if (!this.#isComplete()) return notRead;
     this.#gate.succeed();
     return value;
   }
 
   /** Drops the reference to the bytes of the last value. */
   release(): void {
-    this.#look(noBytes);
+    this.#setBytes(noBytes);
   }
 
-  #look(bytes: Uint8Array): void {
+  #setBytes(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  #isWhole(): boolean {
+  #isComplete(): boolean {
     return !this.#isFailed && this.#at === this.#end;
   }
 
@@ -73,10 +73,10 @@ export class RecordReader {
     if (token >= 0xe0) return token - 0x100;
     if (token < 0x90) return this.#fail();
     if (token < 0xa0) return this.#array(token - 0x90);
-    return token < 0xc0 ? this.#text(token - 0xa0) : this.#marked(token);
+    return token < 0xc0 ? this.#string(token - 0xa0) : this.#typedValue(token);
   }
 
-  #marked(token: number): unknown {
+  #typedValue(token: number): unknown {
     switch (token) {
       case 0xc0:
         return null;
@@ -86,13 +86,13 @@ export class RecordReader {
         return true;
       case 0xd4:
         // An extension of one byte: only type 0 is read here, which means `undefined`.
-        return this.#has(2) && this.#bytes[this.#at - 2] === 0 ? undefined : this.#fail();
+        return this.#consume(2) && this.#bytes[this.#at - 2] === 0 ? undefined : this.#fail();
       case 0xd9:
-        return this.#text(this.#unsigned(1));
+        return this.#string(this.#unsigned(1));
       case 0xda:
-        return this.#text(this.#unsigned(2));
+        return this.#string(this.#unsigned(2));
       case 0xdb:
-        return this.#text(this.#unsigned(4));
+        return this.#string(this.#unsigned(4));
       case 0xdc:
         return this.#array(this.#unsigned(2));
       default:
@@ -103,7 +103,7 @@ export class RecordReader {
   #number(token: number): number | undefined {
     switch (token) {
       case 0xcb:
-        return this.#has(8) ? this.#view.getFloat64(this.#at - 8) : undefined;
+        return this.#consume(8) ? this.#view.getFloat64(this.#at - 8) : undefined;
       case 0xcc:
         return this.#unsigned(1);
       case 0xcd:
@@ -111,25 +111,25 @@ export class RecordReader {
       case 0xce:
         return this.#unsigned(4);
       case 0xd0:
-        return this.#has(1) ? this.#view.getInt8(this.#at - 1) : undefined;
+        return this.#consume(1) ? this.#view.getInt8(this.#at - 1) : undefined;
       case 0xd1:
-        return this.#has(2) ? this.#view.getInt16(this.#at - 2) : undefined;
+        return this.#consume(2) ? this.#view.getInt16(this.#at - 2) : undefined;
       case 0xd2:
-        return this.#has(4) ? this.#view.getInt32(this.#at - 4) : undefined;
+        return this.#consume(4) ? this.#view.getInt32(this.#at - 4) : undefined;
       default:
         return this.#fail();
     }
   }
 
   #unsigned(length: number): number {
-    if (!this.#has(length)) return 0;
+    if (!this.#consume(length)) return 0;
     let value = 0;
     for (let at = this.#at - length; at < this.#at; at += 1) value = value * 0x100 + (this.#bytes[at] ?? 0);
     return value;
   }
 
-  #text(length: number): string {
-    if (!this.#has(length)) return '';
+  #string(length: number): string {
+    if (!this.#consume(length)) return '';
     const end = this.#at;
     const start = end - length;
     let bits = 0;
@@ -172,7 +172,7 @@ export class RecordReader {
   }
 
   /** Advances by `length` bytes. If fewer remain, it fails the read and returns false. */
-  #has(length: number): boolean {
+  #consume(length: number): boolean {
     if (length > this.#end - this.#at) {
       this.#fail();
       return false;

@@ -1,4 +1,4 @@
-import { type ByteWriter, emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import { type ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
 import { dataDepthMax } from '../../base/data.js';
 import { textInto } from '../../base/text.js';
 import { sharedByte } from './msgpack-forms.js';
@@ -15,7 +15,7 @@ import { FastPathGate } from './fast-path-gate.js';
  */
 export class RecordWriter {
   readonly #records: KnownRecord[] = [];
-  readonly #root: Place = { record: undefined, isMixed: false };
+  readonly #root: Prediction = { record: undefined, isMixed: false };
   #writer: ByteWriter | undefined;
   #bytes: Uint8Array = emptyBytes;
   #view: DataView = new DataView(emptyBytes.buffer);
@@ -24,7 +24,7 @@ export class RecordWriter {
 
   /** Adds the next record of the lane. `__proto__` MUST NOT be among its keys. */
   learn(keys: readonly string[]): void {
-    const places = keys.map((): Place => ({ record: undefined, isMixed: false }));
+    const places = keys.map((): Prediction => ({ record: undefined, isMixed: false }));
     this.#records.push({ token: firstRecordToken + this.#records.length, keys, places });
   }
 
@@ -45,13 +45,13 @@ export class RecordWriter {
     } finally {
       this.#writer = undefined;
       writer.close(isWritten ? this.#at : start);
-      if (this.#bytes.length > keptBytesMax) this.#look(emptyBytes);
+      if (this.#bytes.length > retainedBytesMax) this.#setBytes(emptyBytes);
     }
     if (isWritten) this.#gate.succeed();
     return isWritten;
   }
 
-  #look(bytes: Uint8Array): void {
+  #setBytes(bytes: Uint8Array): void {
     if (bytes === this.#bytes) return;
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -62,17 +62,17 @@ export class RecordWriter {
     if (writer === undefined) return;
     writer.close(this.#at);
     writer.open(moreBytes);
-    this.#look(writer.buffer);
+    this.#setBytes(writer.buffer);
   }
 
-  #value(value: unknown, depth: number, place: Place): boolean {
+  #value(value: unknown, depth: number, prediction: Prediction): boolean {
     if (this.#bytes.length - this.#at < smallValueBytes) this.#reserve(smallValueBytes);
-    if (typeof value === 'string') this.#text(value);
+    if (typeof value === 'string') this.#string(value);
     else if (typeof value === 'number') this.#number(value);
     else if (typeof value === 'boolean') this.#bytes[this.#at++] = value ? 0xc3 : 0xc2;
     else if (value === null) this.#bytes[this.#at++] = 0xc0;
     else if (value === undefined) this.#undefined();
-    else return typeof value === 'object' && this.#structure(value, depth, place);
+    else return typeof value === 'object' && this.#structure(value, depth, prediction);
     return true;
   }
 
@@ -131,10 +131,10 @@ export class RecordWriter {
     }
   }
 
-  #text(text: string): void {
+  #string(text: string): void {
     const { length } = text;
-    if (length > shortTextMax) {
-      this.#longText(text);
+    if (length > shortStringMax) {
+      this.#longString(text);
       return;
     }
     const bytes = this.#bytes;
@@ -146,7 +146,7 @@ export class RecordWriter {
       bytes[start + index] = unit;
     }
     if (units > 0x7f) {
-      this.#longText(text);
+      this.#longString(text);
       return;
     }
     bytes[start - 1] = 0xa0 | length;
@@ -157,11 +157,11 @@ export class RecordWriter {
    * Writes a long or non-ASCII string. The length field is sized for the worst case, which is valid because readers
    * accept any width.
    */
-  #longText(text: string): void {
+  #longString(text: string): void {
     const textMax = text.length * 3;
     const headBytes = textMax < 0x100 ? 2 : textMax < 0x1_0000 ? 3 : 5;
     const at = this.#at;
-    const length = this.#putText(text, headBytes);
+    const length = this.#putUtf8(text, headBytes);
     if (headBytes === 2) {
       this.#bytes[at] = 0xd9;
       this.#bytes[at + 1] = length;
@@ -179,7 +179,7 @@ export class RecordWriter {
    * Writes a string as UTF-8, and returns its size. Most strings need only a third of the worst case, so it first tries
    * the available space before it grows the writer.
    */
-  #putText(text: string, headBytes: number): number {
+  #putUtf8(text: string, headBytes: number): number {
     const start = this.#at + headBytes;
     if (this.#bytes.length - start >= text.length + characterBytesMax) {
       const length = textInto(text, this.#bytes.subarray(start));
@@ -190,21 +190,21 @@ export class RecordWriter {
     return textInto(text, this.#bytes.subarray(start));
   }
 
-  #structure(value: object, depth: number, place: Place): boolean {
+  #structure(value: object, depth: number, prediction: Prediction): boolean {
     if (depth >= dataDepthMax) return false;
-    if (Array.isArray(value)) return this.#array(value, depth, place);
+    if (Array.isArray(value)) return this.#array(value, depth, prediction);
     if (Object.getPrototypeOf(value) !== Object.prototype) return false;
     const fields = value as Fields;
-    const guess = place.record;
-    if (guess !== undefined && !place.isMixed) {
+    const guess = prediction.record;
+    if (guess !== undefined && !prediction.isMixed) {
       const fit = this.#fields(fields, guess, depth);
       if (fit !== 'other') return fit === 'whole';
       // From now on, compare the keys at this position before writing. Otherwise mispredictions would rewrite nested
       // objects many times.
-      place.isMixed = true;
+      prediction.isMixed = true;
     }
     const record = guess !== undefined && hasKeys(value, guess.keys) ? guess : findRecord(this.#records, value);
-    place.record = record;
+    prediction.record = record;
     return record !== undefined && this.#fields(fields, record, depth) === 'whole';
   }
 
@@ -218,12 +218,12 @@ export class RecordWriter {
     this.#at = start + 1;
     let index = 0;
     for (const key in value) {
-      const place = places[index];
-      if (key !== keys[index] || place === undefined) {
+      const prediction = places[index];
+      if (key !== keys[index] || prediction === undefined) {
         index = -1;
         break;
       }
-      if (!this.#value(value[key], depth + 1, place)) return 'no';
+      if (!this.#value(value[key], depth + 1, prediction)) return 'no';
       index += 1;
     }
     if (index === keys.length) return 'whole';
@@ -231,7 +231,7 @@ export class RecordWriter {
     return 'other';
   }
 
-  #array(items: readonly unknown[], depth: number, place: Place): boolean {
+  #array(items: readonly unknown[], depth: number, prediction: Prediction): boolean {
     const { length } = items;
     if (length > arrayItemsMax) return false;
     if (length < 0x10) {
@@ -241,7 +241,7 @@ export class RecordWriter {
       this.#view.setUint16(this.#at + 1, length);
       this.#at += 3;
     }
-    for (let index = 0; index < length; index += 1) if (!this.#value(items[index], depth + 1, place)) return false;
+    for (let index = 0; index < length; index += 1) if (!this.#value(items[index], depth + 1, prediction)) return false;
     // A getter may have changed the array after its length was written.
     return items.length === length;
   }
@@ -251,11 +251,11 @@ export class RecordWriter {
 interface KnownRecord {
   readonly token: number;
   readonly keys: readonly string[];
-  readonly places: readonly Place[];
+  readonly places: readonly Prediction[];
 }
 
 /** The prediction state of one position in a value: a key of a record, or the items of an array under that key. */
-interface Place {
+interface Prediction {
   /** The record of the last object at this position. */
   record: KnownRecord | undefined;
   /** True once objects with different records have appeared at this position. */
@@ -267,7 +267,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Token of the lane's first record. Smaller tokens are numbers. */
 const firstRecordToken = 0x40;
 /** Maximum length of a string whose length fits into its token. */
-const shortTextMax = 31;
+const shortStringMax = 31;
 /** Maximum encoded size of a number or a short string. */
 const smallValueBytes = 40;
 const characterBytesMax = 4;

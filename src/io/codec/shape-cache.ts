@@ -65,12 +65,12 @@ export class ShapeCache {
   }
 
   #search(value: object, writer: ByteWriter): boolean {
-    const near = this.#byFirstKey.get(firstKeyOf(value)) ?? noShapes;
-    for (let index = 0; index < near.length && index < triesMax; index += 1) {
-      const shape = near[index];
+    const candidates = this.#byFirstKey.get(firstKeyOf(value)) ?? noShapes;
+    for (let index = 0; index < candidates.length && index < triesMax; index += 1) {
+      const shape = candidates[index];
       if (shape === undefined || shape === this.#last || !this.#writeAs(shape, value, writer)) continue;
-      near.splice(index, 1);
-      near.unshift(shape);
+      candidates.splice(index, 1);
+      candidates.unshift(shape);
       this.#last = shape;
       return true;
     }
@@ -130,8 +130,8 @@ export class ShapeCache {
     this.#count += 1;
     const firstKey = shape.keys[0] ?? '';
     const narrower = this.#shapes.get(signature);
-    const near = (this.#byFirstKey.get(firstKey) ?? []).filter((other) => other !== narrower);
-    this.#byFirstKey.set(firstKey, [known, ...near]);
+    const candidates = (this.#byFirstKey.get(firstKey) ?? []).filter((other) => other !== narrower);
+    this.#byFirstKey.set(firstKey, [known, ...candidates]);
     this.#shapes.set(signature, known);
     return known;
   }

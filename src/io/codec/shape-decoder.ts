@@ -1,5 +1,5 @@
 import { generate } from './generate.js';
-import { layoutOf, type ObjectShape, type ShapeLayout, type ShapeNode, tailText } from './shape.js';
+import { layoutOf, type ObjectShape, type ShapeLayout, type ShapeNode, inTailMark } from './shape.js';
 import { anyTag } from './shape-encoder.js';
 
 /** Reads one value of a shape from `start` to `end`; `undefined` when the bytes are malformed. */
@@ -151,17 +151,17 @@ export class TailReader {
 /** Generates the reader of a validated shape. Throws where code generation is forbidden. */
 export function generateReader(shape: ObjectShape): ShapeReader {
   const { leaves, fixedBytes } = layoutOf(shape);
-  const texts = leaves.filter(({ kind }) => kind === 'text');
+  const stringLeaves = leaves.filter(({ kind }) => kind === 'text');
   const lines = [`if (e - s < ${fixedBytes}) return undefined;`];
-  texts.forEach(({ offset }, index) => {
+  stringLeaves.forEach(({ offset }, index) => {
     const before = index === 0 ? '0' : `q${index - 1}`;
     lines.push(
-      `const n${index} = b[s + ${offset}], q${index} = n${index} === ${tailText} ? ${before} : ${before} + n${index};`,
+      `const n${index} = b[s + ${offset}], q${index} = n${index} === ${inTailMark} ? ${before} : ${before} + n${index};`,
     );
   });
-  const run = texts.length === 0 ? '0' : `q${texts.length - 1}`;
+  const run = stringLeaves.length === 0 ? '0' : `q${stringLeaves.length - 1}`;
   lines.push(`const from = s + ${fixedBytes}, to = from + ${run};`, 'if (to > e) return undefined;');
-  if (texts.length > 0) lines.push('const run = latin1Slice.call(b, from, to);');
+  if (stringLeaves.length > 0) lines.push('const run = latin1Slice.call(b, from, to);');
   lines.push(
     'tail.begin(b, to, e);',
     `const v = ${literalOf(shape, { offsets: leaves.map(({ offset }) => offset) })};`,
@@ -206,18 +206,18 @@ function literalOf(node: ShapeNode, cursor: Cursor): string {
   if (node === 'any') return 'tail.any()';
   const text = cursor.text ?? 0;
   cursor.text = text + 1;
-  return `n${text} === ${tailText} ? tail.text() : run.slice(${text === 0 ? 0 : `q${text - 1}`}, q${text})`;
+  return `n${text} === ${inTailMark} ? tail.text() : run.slice(${text === 0 ? 0 : `q${text - 1}`}, q${text})`;
 }
 
-interface Place {
+interface ReadInput {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
   readonly tail: TailReader;
 }
 
-function readByLoop(shape: ObjectShape, layout: ShapeLayout, place: Place): unknown {
-  const { bytes, start, end, tail } = place;
+function readByLoop(shape: ObjectShape, layout: ShapeLayout, input: ReadInput): unknown {
+  const { bytes, start, end, tail } = input;
   const { view } = tail;
   const { leaves, fixedBytes } = layout;
   if (end - start < fixedBytes) return undefined;
@@ -225,14 +225,14 @@ function readByLoop(shape: ObjectShape, layout: ShapeLayout, place: Place): unkn
   let runEnd = at;
   for (const { kind, offset } of leaves) {
     const length = kind === 'text' ? (bytes[start + offset] ?? 0) : 0;
-    if (length !== tailText) runEnd += length;
+    if (length !== inTailMark) runEnd += length;
   }
   if (runEnd > end) return undefined;
   tail.begin(bytes, runEnd, end);
   let next = 0;
   const readText = (offset: number): string => {
     const length = bytes[start + offset] ?? 0;
-    if (length === tailText) return tail.text();
+    if (length === inTailMark) return tail.text();
     at += length;
     return latin1Slice.call(bytes, at - length, at);
   };

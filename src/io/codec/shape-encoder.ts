@@ -1,8 +1,8 @@
-import { ByteWriter, emptyBytes, keptBytesMax } from '../../base/bytes.js';
+import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
 import { isData } from '../../base/data.js';
 import { checkWidth } from './data-codec.js';
 import { generate } from './generate.js';
-import { layoutOf, type LeafKind, type ObjectShape, runTextMax, tailText } from './shape.js';
+import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } from './shape.js';
 
 /**
  * Writes a value of one shape at `at`. Returns the end offset, or -1 if the value does not fit the shape.
@@ -38,7 +38,7 @@ export function generateWriter(shape: ObjectShape, number: number): ShapeWriter 
 /** Maximum number of bytes that the writer of a shape stores directly, without the tail. */
 export function encodedBytesMax(shape: ObjectShape): number {
   const { leaves, fixedBytes } = layoutOf(shape);
-  return fixedBytes + leaves.filter(({ kind }) => kind === 'text').length * runTextMax;
+  return fixedBytes + leaves.filter(({ kind }) => kind === 'text').length * runStringMax;
 }
 
 /** The type tags that precede an `any` leaf. */
@@ -92,8 +92,8 @@ export class TailWriter {
 
   /** Releases the buffers of a long value. */
   end(): void {
-    if (this.#bytes.buffer.length > keptBytesMax) this.#bytes = new ByteWriter(tailBytes);
-    if ((this.#viewed?.length ?? 0) > keptBytesMax) this.begin(emptyBytes);
+    if (this.#bytes.buffer.length > retainedBytesMax) this.#bytes = new ByteWriter(tailBytes);
+    if ((this.#viewed?.length ?? 0) > retainedBytesMax) this.begin(emptyBytes);
   }
 
   /** The tail so far; valid until the next write. */
@@ -206,7 +206,7 @@ d.setInt32(${at}, ${item});`,
   // For short texts a loop takes a third of the time of a call to `encodeInto`.
   text: (item, at) => `if (typeof ${item} !== 'string') return -1;
 n = ${item}.length; or = 256;
-if (n <= ${runTextMax}) { or = 0; for (i = 0; i < n; i++) { c = ${item}.charCodeAt(i); or |= c; b[p + i] = c; } }
-if (or < 256) { b[${at}] = n; p += n; } else { b[${at}] = ${tailText}; tail.text(${item}); }`,
+if (n <= ${runStringMax}) { or = 0; for (i = 0; i < n; i++) { c = ${item}.charCodeAt(i); or |= c; b[p + i] = c; } }
+if (or < 256) { b[${at}] = n; p += n; } else { b[${at}] = ${inTailMark}; tail.text(${item}); }`,
   any: (item, _at, depth) => `if (!tail.any(${item}, ${depth})) return -1;`,
 };

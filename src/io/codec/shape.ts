@@ -51,16 +51,16 @@ export const shapeHeadBytes = 2;
  * Maximum length of a string in the run. A program that retains one string retains the whole run, so the run must stay
  * short.
  */
-export const runTextMax = 64;
+export const runStringMax = 64;
 
 /** Value of the length column for a string that is in the tail. */
-export const tailText = 255;
+export const inTailMark = 255;
 
 /**
  * Returns the shape of a value, or `undefined` if it is not a plain object, has no leaf, or is too large for a shape.
  */
 export function describeShape(value: unknown): ObjectShape | undefined {
-  const budget = { nodes: nodesMax, text: keyTextMax };
+  const budget = { nodes: nodesMax, text: keysLengthMax };
   const node = isPlainObject(value) ? describeObject(value, 0, budget) : undefined;
   return node !== undefined && layoutOf(node).leaves.length > 0 ? node : undefined;
 }
@@ -114,7 +114,7 @@ export function shapeToBytes(shape: ObjectShape): Uint8Array {
  * `__proto__`.
  */
 export function readShape(reader: ByteReader): ObjectShape | undefined {
-  const budget = { nodes: nodesMax, text: keyTextMax };
+  const budget = { nodes: nodesMax, text: keysLengthMax };
   const node = readNode(reader, 0, budget);
   const isWhole = reader.ok && reader.remaining === 0;
   return isWhole && typeof node === 'object' && layoutOf(node).leaves.length > 0 ? node : undefined;
@@ -128,7 +128,7 @@ interface Budget {
 /** Maximum number of objects and leaves in a shape. Larger shapes would need long generated code and save little. */
 const nodesMax = 96;
 /** Maximum total length of all keys, in characters. */
-const keyTextMax = 2048;
+const keysLengthMax = 2048;
 /** Maximum nesting. Deeper objects are leaves of type `any`. */
 const depthMax = 8;
 

@@ -7,7 +7,7 @@ import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
 import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
 import { findNumberBytes } from './number-tokens.js';
-import { isWideCount, noteWide } from './wide-objects.js';
+import { isWideCount, markWide } from './wide-objects.js';
 
 export interface SlicedReaderDeps {
   /** The keys of the records that the lane has defined. */
@@ -21,7 +21,7 @@ export interface SlicedReaderDeps {
 /** Steps per slice, where one step is about the time to read one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 32_768;
 const [nestedSteps, fieldSteps, leafSteps, bytesPerStep] = [4, 6, 24, 8];
-const textPieceBytes = stepsPerSlice * bytesPerStep;
+const stringChunkBytes = stepsPerSlice * bytesPerStep;
 const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
 const { utf8Slice } = Buffer.prototype;
 
@@ -32,7 +32,7 @@ const nested = Symbol('nested');
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
 
 const sizes = new WeakMap<object, number>();
-const notedBytesMin = 65_536;
+const recordedBytesMin = 65_536;
 
 /**
  * Returns the approximate size of a large array or object that a `SlicedReader` has decoded, as MessagePack without
@@ -43,7 +43,7 @@ export function findDecodedSize(value: unknown): number | undefined {
 }
 
 /** Records the size of a value that no reader has decoded as a whole, such as a shape with large parts. */
-export function noteDecodedSize(value: unknown, bytes: number): void {
+export function setDecodedSize(value: unknown, bytes: number): void {
   if (typeof value === 'object' && value !== null && !sizes.has(value)) sizes.set(value, bytes);
 }
 
@@ -67,7 +67,7 @@ export class SlicedReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   /** Keys of the records that the current value has defined inline, by record id. */
-  readonly #local = new Map<number, readonly string[]>();
+  readonly #inlineRecords = new Map<number, readonly string[]>();
   #form = plainByte;
   #at = 0;
   #end = 0;
@@ -86,7 +86,7 @@ export class SlicedReader {
   *read(start: number, end: number): Sliced<unknown> {
     this.#at = start;
     this.#end = end;
-    this.#local.clear();
+    this.#inlineRecords.clear();
     this.#form = this.#unsigned(1);
     if (![plainByte, inlineByte, sharedByte].includes(this.#form)) throw refuse(`it begins with ${this.#form}`);
     const leaf = this.#leaf();
@@ -99,7 +99,7 @@ export class SlicedReader {
   readText(start: number, end: number): Sliced<string> {
     this.#at = start;
     this.#end = end;
-    return this.#longText(end - start);
+    return this.#longString(end - start);
   }
 
   /**
@@ -112,13 +112,13 @@ export class SlicedReader {
     this.#steps += 1;
     if (token < 0x40 || (token < 0x80 && this.#form === plainByte)) return token;
     if (token >= 0xe0) return token - 0x100;
-    if (token >= 0xa0 && token < 0xc0) return this.#shortText(token - 0xa0);
-    const value = token < 0xa0 || token >= 0xdb ? nested : this.#marked(token, start);
+    if (token >= 0xa0 && token < 0xc0) return this.#shortString(token - 0xa0);
+    const value = token < 0xa0 || token >= 0xdb ? nested : this.#typedLeaf(token, start);
     if (value === nested) this.#at = start;
     return value;
   }
 
-  #marked(token: number, start: number): unknown {
+  #typedLeaf(token: number, start: number): unknown {
     if (token === 0xc0) return null;
     if (token === 0xc2 || token === 0xc3) return token === 0xc3;
     if (token === 0xcb) return this.#view.getFloat64(this.#skip(8));
@@ -126,12 +126,12 @@ export class SlicedReader {
     if (token === 0xd0) return this.#view.getInt8(this.#skip(1));
     if (token === 0xd1) return this.#view.getInt16(this.#skip(2));
     if (token === 0xd2) return this.#view.getInt32(this.#skip(4));
-    if (token >= 0xd9) return this.#shortText(this.#unsigned(token - 0xd8));
-    return this.#rare(token, start);
+    if (token >= 0xd9) return this.#shortString(this.#unsigned(token - 0xd8));
+    return this.#uncommonLeaf(token, start);
   }
 
   /** Finds the end of a byte array, an extension or an uncommon number, and lets msgpackr decode it. */
-  #rare(token: number, start: number): unknown {
+  #uncommonLeaf(token: number, start: number): unknown {
     if (token >= 0xc4 && token <= 0xc6) {
       this.#charge(builtInCost);
       this.#skip(this.#unsigned(1 << (token - 0xc4)));
@@ -154,7 +154,7 @@ export class SlicedReader {
     if (token < 0x80) return this.#record(this.#findKeys(token & 0x3f), depth);
     if (token === 0xdb) {
       this.#charge(textCost);
-      return this.#longText(this.#unsigned(4));
+      return this.#longString(this.#unsigned(4));
     }
     if (token === 0xd4) {
       this.#charge(builtInCost);
@@ -170,7 +170,7 @@ export class SlicedReader {
     const from = this.#plainAt;
     this.#enter(count, depth);
     if (count >= numberListMin && (yield* this.#hasFractions(count))) {
-      return this.#note(yield* this.#numbers(count), from);
+      return this.#recordSize(yield* this.#numbers(count), from);
     }
     // Preallocate: an array that grows reserves 17 slots, which is more than the heap estimate counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
@@ -180,7 +180,7 @@ export class SlicedReader {
       items[index] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
-    return this.#note(items, from);
+    return this.#recordSize(items, from);
   }
 
   /** Whether the next `count` values are all numbers, with at least one float64. It does not move the cursor. */
@@ -223,8 +223,8 @@ export class SlicedReader {
       object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
-    if (isWideCount(count)) noteWide(object);
-    return this.#note(object, from);
+    if (isWideCount(count)) markWide(object);
+    return this.#recordSize(object, from);
   }
 
   *#record(keys: readonly string[], depth: number): Sliced<unknown> {
@@ -239,8 +239,8 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    if (isWideCount(keys.length)) noteWide(object);
-    return this.#note(object, from);
+    if (isWideCount(keys.length)) markWide(object);
+    return this.#recordSize(object, from);
   }
 
   *#map(count: number, depth: number): Sliced<unknown> {
@@ -253,7 +253,7 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return this.#note(map, from);
+    return this.#recordSize(map, from);
   }
 
   *#set(depth: number): Sliced<unknown> {
@@ -266,7 +266,7 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return unwrapSet(this.#note(set, from), this.#deps.onUnknownClass);
+    return unwrapSet(this.#recordSize(set, from), this.#deps.onUnknownClass);
   }
 
   /** Reads an inline record definition: its keys, and the values of its first use. */
@@ -282,16 +282,16 @@ export class SlicedReader {
       keys.push(this.#key());
       if (this.#isSliceFull()) yield;
     }
-    this.#local.set(id, keys);
+    this.#inlineRecords.set(id, keys);
     this.#savedBytes -= this.#at - start + 2;
     return yield* this.#record(keys, depth);
   }
 
-  *#longText(length: number): Sliced<string> {
+  *#longString(length: number): Sliced<string> {
     let text = '';
     for (let start = this.#skip(length); start < this.#at;) {
-      const end = this.#findCut(start + textPieceBytes);
-      text += this.#toText(start, end);
+      const end = this.#findCharBoundary(start + stringChunkBytes);
+      text += this.#decodeUtf8(start, end);
       start = end;
       if (this.#isSliceFull()) yield;
     }
@@ -299,11 +299,11 @@ export class SlicedReader {
   }
 
   /**
-   * Returns the first character boundary at or after `wanted`. A UTF-8 character has at most three continuation bytes.
+   * Returns the first character boundary at or after `offset`. A UTF-8 character has at most three continuation bytes.
    */
-  #findCut(wanted: number): number {
-    let at = Math.min(wanted, this.#at);
-    while (at < Math.min(wanted + 3, this.#at) && (this.#view.getUint8(at) & 0xc0) === 0x80) at += 1;
+  #findCharBoundary(offset: number): number {
+    let at = Math.min(offset, this.#at);
+    while (at < Math.min(offset + 3, this.#at) && (this.#view.getUint8(at) & 0xc0) === 0x80) at += 1;
     return at;
   }
 
@@ -312,13 +312,13 @@ export class SlicedReader {
     return this.#at + this.#savedBytes;
   }
 
-  #note<Value extends object>(value: Value, from: number): Value {
-    if (this.#plainAt - from >= notedBytesMin) sizes.set(value, this.#plainAt - from);
+  #recordSize<Value extends object>(value: Value, from: number): Value {
+    if (this.#plainAt - from >= recordedBytesMin) sizes.set(value, this.#plainAt - from);
     return value;
   }
 
   #findKeys(id: number): readonly string[] {
-    const keys = this.#local.get(id) ?? (this.#form === sharedByte ? this.#deps.shared[id] : undefined);
+    const keys = this.#inlineRecords.get(id) ?? (this.#form === sharedByte ? this.#deps.shared[id] : undefined);
     if (keys === undefined) throw refuse(`no record ${id} was defined`);
     return keys;
   }
@@ -327,18 +327,18 @@ export class SlicedReader {
     const token = this.#unsigned(1);
     const isShort = token >= 0xa0 && token < 0xc0;
     if (!isShort && token !== 0xd9 && token !== 0xda) throw refuse('a map has a key that is not a string');
-    const key = this.#toText(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
+    const key = this.#decodeUtf8(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
     if (key === '__proto__') throw refuse('the key __proto__ is refused');
     this.#steps += fieldSteps;
     return key;
   }
 
-  #shortText(length: number): string {
+  #shortString(length: number): string {
     this.#charge(textCost);
-    return this.#toText(this.#skip(length), this.#at);
+    return this.#decodeUtf8(this.#skip(length), this.#at);
   }
 
-  #toText(start: number, end: number): string {
+  #decodeUtf8(start: number, end: number): string {
     this.#steps += 2 + Math.floor((end - start) / bytesPerStep);
     return utf8Slice.call(this.#bytes, start, end);
   }

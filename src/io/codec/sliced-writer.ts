@@ -5,8 +5,8 @@ import { textInto } from '../../base/text.js';
 import { countSteps, type Sliced } from '../../base/time/slices.js';
 import { wrapInstance } from './class-envelope.js';
 import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
-import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
-import { isWideCount, noteWide } from './wide-objects.js';
+import { commonOptions, inlineByte, packBare, plainByte } from './msgpack-forms.js';
+import { isWideCount, markWide } from './wide-objects.js';
 
 /** A value that was encoded ahead of sending. */
 export interface PackedValue {
@@ -25,7 +25,7 @@ export interface PackedPart {
 /** Steps per slice, where one step is about the time to write one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;
 const [nestedSteps, fieldSteps, charactersPerStep] = [2, 2, 16];
-const textPieceLength = stepsPerSlice * charactersPerStep;
+const stringChunkLength = stepsPerSlice * charactersPerStep;
 /** The range of inline record ids. Half of the 64 ids are enough, because an id can be redefined. */
 const [firstRecordId, recordsMax] = [0x60, 32];
 const fractionView = new DataView(new ArrayBuffer(8));
@@ -57,7 +57,7 @@ export function* packForeignInSlices(value: unknown, packLeaf: PackLeaf): Sliced
 
 type PackLeaf = (value: unknown, writer: ByteWriter) => void;
 
-interface Way {
+interface SlicedWriterOptions {
   readonly form: number | undefined;
   readonly part?: PackedPart | undefined;
   readonly packLeaf?: PackLeaf;
@@ -91,8 +91,8 @@ class SlicedWriter {
   #hasWide = false;
   readonly #part: PackedPart | undefined;
 
-  constructor({ form, part, packLeaf }: Way) {
-    const leaves = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
+  constructor({ form, part, packLeaf }: SlicedWriterOptions) {
+    const leaves = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
     this.#packLeaf = packLeaf ?? ((value, writer) => packBare(leaves, value, writer));
     this.#form = form;
     this.#part = part;
@@ -101,7 +101,7 @@ class SlicedWriter {
   *pack(value: unknown): Sliced<PackedValue | undefined> {
     if (this.#form !== undefined) this.#writer.u8(this.#form);
     yield* this.#items([value], 1);
-    if (this.#hasWide) noteWide(value);
+    if (this.#hasWide) markWide(value);
     const bytes = this.#writer.view();
     return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
@@ -117,7 +117,7 @@ class SlicedWriter {
       this.#defined = 0;
       return undefined;
     }
-    if (typeof value === 'string' && value.length > textPieceLength) return this.#longText(value);
+    if (typeof value === 'string' && value.length > stringChunkLength) return this.#longString(value);
     if (typeof value === 'number' && this.#form !== undefined && !Number.isInteger(value)) {
       this.#fraction(value);
       return undefined;
@@ -220,7 +220,7 @@ class SlicedWriter {
   #listNames(object: object): readonly string[] {
     const keys = Object.keys(object);
     if (isWideCount(keys.length)) {
-      noteWide(object);
+      markWide(object);
       this.#hasWide = true;
     }
     return keys;
@@ -237,13 +237,13 @@ class SlicedWriter {
     this.#definitions[place] = { id, keys, keyBytes: this.#writer.length - start };
   }
 
-  *#longText(text: string): Sliced<void> {
+  *#longString(text: string): Sliced<void> {
     const writer = this.#writer;
     writer.u8(0xdb);
     writer.u32(0);
     const start = writer.length;
     for (let from = 0, to = 0; from < text.length; from = to) {
-      to = from + textPieceLength;
+      to = from + stringChunkLength;
       // Do not split a surrogate pair.
       if ((text.charCodeAt(to - 1) & 0xfc00) === 0xd800) to += 1;
       const at = writer.open((to - from) * 3);

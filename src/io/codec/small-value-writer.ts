@@ -2,7 +2,7 @@ import { plainByte } from './msgpack-forms.js';
 
 const bytesMax = 2048;
 const depthMax = 8;
-const textLengthMax = 255;
+const stringLengthMax = 255;
 /** Returned in place of an offset if this writer cannot encode the value. */
 const refused = -1;
 
@@ -48,7 +48,7 @@ export class SmallValueWriter {
   #value(value: unknown, at: number, depth: number): number {
     if (at + 9 > bytesMax) return refused;
     if (typeof value === 'number') return this.#number(value, at);
-    if (typeof value === 'string') return this.#text(value, at);
+    if (typeof value === 'string') return this.#string(value, at);
     if (typeof value === 'boolean' || value === null) {
       this.#bytes[at] = value === null ? 0xc0 : 0xc2 + Number(value);
       return at + 1;
@@ -63,7 +63,7 @@ export class SmallValueWriter {
       // The full codec treats objects with these fields specially.
       if (key === '__proto__' || key === 'constructor' || key === 'hasOwnProperty') return refused;
       if (!Object.prototype.hasOwnProperty.call(fields, key)) return refused;
-      at = this.#text(key, at);
+      at = this.#string(key, at);
       if (at !== refused) at = this.#value(fields[key], at, depth);
       if (at === refused) return refused;
       count += 1;
@@ -73,9 +73,9 @@ export class SmallValueWriter {
     return at;
   }
 
-  #text(text: string, start: number): number {
+  #string(text: string, start: number): number {
     const { length } = text;
-    if (length > textLengthMax || start + 2 + length > bytesMax) return refused;
+    if (length > stringLengthMax || start + 2 + length > bytesMax) return refused;
     const bytes = this.#bytes;
     let at = start;
     if (length >= 0x20) bytes[at++] = 0xd9;

@@ -2,45 +2,45 @@ import { textToBytes } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
 
 /** Encoding this many characters, or copying this many bytes into new memory, takes one or two milliseconds. */
-const [pieceLength, copiedBytesPerSlice] = [262_144, 1_048_576];
+const [chunkLength, copiedBytesPerSlice] = [262_144, 1_048_576];
 
 /**
  * Encodes a long string as UTF-8 while it is being built, so that it never has to be joined and encoded in one blocking
  * step.
  */
-export class TextBytes {
-  readonly #pieces: Uint8Array[] = [];
+export class Utf8Builder {
+  readonly #chunks: Uint8Array[] = [];
   #rest = '';
 
   /** Appends a part, which MUST NOT end inside a surrogate pair. */
   readonly add = (part: string): void => {
     this.#rest += part;
-    if (this.#rest.length < pieceLength) return;
-    this.#pieces.push(textToBytes(this.#rest));
+    if (this.#rest.length < chunkLength) return;
+    this.#chunks.push(textToBytes(this.#rest));
     this.#rest = '';
   };
 
   /** The bytes of all parts. */
   finish(): Sliced<Uint8Array> {
-    return joinInSlices([...this.#pieces, textToBytes(this.#rest)]);
+    return joinInSlices([...this.#chunks, textToBytes(this.#rest)]);
   }
 }
 
 /** `textToBytes` that yields regularly. A short string is encoded without yielding. */
 export function* textToBytesInSlices(text: string): Sliced<Uint8Array> {
-  if (text.length <= pieceLength) return textToBytes(text);
+  if (text.length <= chunkLength) return textToBytes(text);
   // V8 flattens a concatenated string when it is first read, so that gets its own slice.
   yield;
-  const bytes = new TextBytes();
-  for (const piece of eachPiece(text, pieceLength)) {
-    bytes.add(piece);
+  const bytes = new Utf8Builder();
+  for (const chunk of eachChunk(text, chunkLength)) {
+    bytes.add(chunk);
     yield;
   }
   return yield* bytes.finish();
 }
 
 /** Splits a string into chunks of about `length`, without splitting a surrogate pair. */
-export function* eachPiece(text: string, length: number): Iterable<string> {
+export function* eachChunk(text: string, length: number): Iterable<string> {
   for (let from = 0, to = 0; from < text.length; from = to) {
     to = from + length;
     if ((text.codePointAt(to - 1) ?? 0) > 0xffff) to += 1;
@@ -61,10 +61,10 @@ export function* joinInSlices(parts: readonly Uint8Array[]): Sliced<Uint8Array> 
         pauseAt += copiedBytesPerSlice;
         yield;
       }
-      const piece = part.subarray(from, from + pauseAt - at);
-      whole.set(piece, at);
-      at += piece.length;
-      from += piece.length;
+      const chunk = part.subarray(from, from + pauseAt - at);
+      whole.set(chunk, at);
+      at += chunk.length;
+      from += chunk.length;
     }
   }
   return whole;

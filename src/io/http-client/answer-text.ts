@@ -8,7 +8,7 @@ const textTypes = /^\s*text\/|\b(?:json|ndjson|xml|yaml|javascript|x-www-form-ur
  * Decodes the body of a response. A byte order mark takes precedence and is skipped, then the `charset`, and the
  * default is UTF-8. Invalid sequences become U+FFFD.
  */
-export function decodeAnswer(bytes: Uint8Array, contentType: string): string {
+export function decodeResponseBody(bytes: Uint8Array, contentType: string): string {
   const decoder = openDecoder(findMarkedEncoding(bytes) ?? findCharset(contentType));
   // Many servers label everything Latin-1 or ASCII, and real Latin-1 is hardly ever valid UTF-8.
   if (decoder.encoding === 'utf-8' || (decoder.encoding === 'windows-1252' && isUtf8(bytes))) {
@@ -22,7 +22,7 @@ export function decodeAnswer(bytes: Uint8Array, contentType: string): string {
  * Whether the body of a response is text. Unless the content type says so, the bytes decide, because servers also send
  * text as `application/octet-stream`.
  */
-export function isTextAnswer(bytes: Uint8Array, contentType: string): boolean {
+export function isTextResponse(bytes: Uint8Array, contentType: string): boolean {
   if (textTypes.test(contentType)) return true;
   // Some servers add a charset to every type.
   if (/^\s*(?:image|audio|video|font)\//i.test(contentType)) return bytes.length === 0;

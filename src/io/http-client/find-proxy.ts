@@ -50,11 +50,11 @@ export function findProxy(server: Address, isSecure: boolean, variables: Variabl
     read('NO_PROXY')
       .toLowerCase()
       .match(/[^\s,]+/g) ?? [];
-  const isDirect = isLoopbackHost(server.host) || exceptions.some((entry) => isNamedBy(entry, server));
+  const isDirect = isLoopbackHost(server.host) || exceptions.some((entry) => matchesNoProxyEntry(entry, server));
   return isDirect || read(name) === '' ? undefined : urlToProxy(read(name), name);
 }
 
-function isNamedBy(entry: string, { host, port }: Address): boolean {
+function matchesNoProxyEntry(entry: string, { host, port }: Address): boolean {
   if (entry === '*') return true;
   const named = (findIpRange(entry) === undefined ? findAddress(entry, port) : undefined) ?? { host: entry, port };
   if (named.port !== port) return false;

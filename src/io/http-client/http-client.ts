@@ -7,10 +7,10 @@ import type { Address } from '../../base/address.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import type { TurnBudget } from '../../base/time/turn-budget.js';
 import type { ConnectTls } from '../tls/tls-options.js';
-import { decodeAnswer } from './answer-text.js';
+import { decodeResponseBody } from './answer-text.js';
 import { findProxy, type HttpProxy } from './find-proxy.js';
 import { ProxyRoute } from './proxy-route.js';
-import { throttleAnswer } from './throttle-answer.js';
+import { throttleResponse } from './throttle-answer.js';
 
 /** One request. With `tls` it is HTTPS. */
 export interface HttpRequest extends Address {
@@ -32,7 +32,7 @@ export interface HttpRequest extends Address {
   readonly answers?: TurnBudget | undefined;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   /** The body, decoded by its charset and without a byte order mark. */
@@ -83,7 +83,7 @@ export class HttpClient {
    * Resolves with the whole response, whatever its status. Rejects with the reason of the signal, or with the error of
    * the socket.
    */
-  async request(request: HttpRequest): Promise<HttpAnswer & { readonly bytes: Uint8Array }> {
+  async request(request: HttpRequest): Promise<HttpResponse & { readonly bytes: Uint8Array }> {
     const { answerBytesMax } = this.#options;
     try {
       const response = await this.#send(request, request.tls === undefined ? this.#agents.plain : this.#agents.secure);
@@ -91,9 +91,14 @@ export class HttpClient {
       const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
       // A response without a length ends with its connection, so an abort would look like a complete response.
       request.signal?.throwIfAborted();
-      const answer = { status: response.statusCode ?? 0, contentType, text: decodeAnswer(bytes, contentType), bytes };
+      const result = {
+        status: response.statusCode ?? 0,
+        contentType,
+        text: decodeResponseBody(bytes, contentType),
+        bytes,
+      };
       const retryAfter = response.headers['retry-after'];
-      return retryAfter === undefined ? answer : { ...answer, retryAfter };
+      return retryAfter === undefined ? result : { ...result, retryAfter };
     } catch (error) {
       request.signal?.throwIfAborted();
       throw error;
@@ -129,20 +134,20 @@ export class HttpClient {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
       signal?.throwIfAborted();
-      let isAnswered = false;
+      let hasResponse = false;
       const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
       const sent =
         proxy === false
           ? (tls === undefined ? http : https).request(options)
           : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, length);
       if (signal !== undefined && proxy === false) destroyOnAbort(sent, signal);
-      if (answers !== undefined) sent.once('socket', (socket) => throttleAnswer(socket, answers));
+      if (answers !== undefined) sent.once('socket', (socket) => throttleResponse(socket, answers));
       sent.on('response', (response) => {
-        isAnswered = true;
+        hasResponse = true;
         resolve(response);
       });
       sent.on('error', (error) => {
-        const wasIdle = !isAnswered && sent.reusedSocket && readField(error, 'code') === 'ECONNRESET';
+        const wasIdle = !hasResponse && sent.reusedSocket && readField(error, 'code') === 'ECONNRESET';
         if (wasIdle && this.#options.resends === true) resolve(this.#send(request, agent));
         else reject(error);
       });
@@ -186,12 +191,12 @@ export function urlToRequest(
     tls: isSecure ? tls : undefined,
     path: `${url.pathname}${url.search}`,
     // Drop a `host` header, so that only the URL selects the server.
-    headers: { ...usualHeaders, ...Object.fromEntries(pairs.filter(([name]) => name !== 'host')) },
+    headers: { ...defaultHeaders, ...Object.fromEntries(pairs.filter(([name]) => name !== 'host')) },
   };
 }
 
 /** Default headers, without which some servers reject a request. */
-const usualHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
+const defaultHeaders = { accept: '*/*', 'accept-encoding': 'gzip, deflate', 'user-agent': 'node' };
 
 /**
  * Destroys a request when a signal aborts. The `signal` option and `for await` are avoided because both use

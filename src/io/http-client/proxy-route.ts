@@ -58,13 +58,13 @@ export class ProxyRoute {
       return https.request({ ...options, agent: this.#tunnels });
     }
     const host = addressToText(request).replace(/:80$/, '');
-    const kept = Object.entries(request.headers).filter(([name]) => !proxyHeader.test(name));
-    return this.#ask({
+    const forwarded = Object.entries(request.headers).filter(([name]) => !proxyHeader.test(name));
+    return this.#requestToProxy({
       method,
       signal,
       // Without a leading slash, the path could extend the host name.
       path: `http://${host}${path.startsWith('/') ? '' : '/'}${path}`,
-      headers: { ...Object.fromEntries(kept), ...framing, host },
+      headers: { ...Object.fromEntries(forwarded), ...framing, host },
       agent: this.#direct,
     });
   }
@@ -75,7 +75,9 @@ export class ProxyRoute {
     for (const request of this.#opening) request.destroy();
   }
 
-  #ask(options: Omit<http.RequestOptions, 'headers'> & { headers: http.OutgoingHttpHeaders }): http.ClientRequest {
+  #requestToProxy(
+    options: Omit<http.RequestOptions, 'headers'> & { headers: http.OutgoingHttpHeaders },
+  ): http.ClientRequest {
     const { host, port, isSecure, authorization } = this.#proxy;
     const login = authorization === undefined ? {} : { 'proxy-authorization': authorization };
     // Node.js would check the proxy's certificate against the header `host`.
@@ -87,18 +89,24 @@ export class ProxyRoute {
   #openTunnel(target: TunnelOptions): Promise<Socket> {
     const path = addressToText(target);
     const signal = target.tunnelSignal;
-    const asked = this.#ask({ method: 'CONNECT', path, headers: { host: path }, signal, agent: this.#direct });
-    this.#opening.add(asked);
+    const connectRequest = this.#requestToProxy({
+      method: 'CONNECT',
+      path,
+      headers: { host: path },
+      signal,
+      agent: this.#direct,
+    });
+    this.#opening.add(connectRequest);
     return new Promise<Socket>((resolve, reject) => {
-      const fail = (words: string, cause?: unknown): void =>
-        reject(new ClusterError('unavailable', `the proxy ${addressToText(this.#proxy)} ${words}`, { cause }));
-      asked.on('error', (error) => fail(`gave no answer: ${findSystemCode(error) ?? error.message}`, error));
-      asked.on('connect', ({ statusCode = 0 }, socket) => {
+      const fail = (reason: string, cause?: unknown): void =>
+        reject(new ClusterError('unavailable', `the proxy ${addressToText(this.#proxy)} ${reason}`, { cause }));
+      connectRequest.on('error', (error) => fail(`gave no answer: ${findSystemCode(error) ?? error.message}`, error));
+      connectRequest.on('connect', ({ statusCode = 0 }, socket) => {
         if (statusCode >= 200 && statusCode < 300) return resolve(socket);
         socket.destroy();
         return fail(`refuses ${path} with the status ${statusCode}${statusCode === 407 ? ': check its login' : ''}`);
       });
-      asked.end();
-    }).finally(() => this.#opening.delete(asked));
+      connectRequest.end();
+    }).finally(() => this.#opening.delete(connectRequest));
   }
 }

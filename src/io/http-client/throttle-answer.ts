@@ -6,7 +6,7 @@ import type { TurnBudget } from '../../base/time/turn-budget.js';
  * turn, and a server that recovers sends hundreds together. The socket is not read in the meantime, so a reset that
  * follows the response cannot overtake it.
  */
-export function throttleAnswer(socket: Socket, budget: TurnBudget): void {
+export function throttleResponse(socket: Socket, budget: TurnBudget): void {
   const inherited: Socket = Object.getPrototypeOf(socket);
   const push = (chunk: unknown): boolean => inherited.push.call(socket, chunk);
   const held: unknown[] = [];

@@ -25,12 +25,12 @@ export class Latency {
   }
 
   /**
-   * Starts timing an operation, or returns `undefined` if it is not sampled. `roughly` only selects the window, so it
+   * Starts timing an operation, or returns `undefined` if it is not sampled. `approximateNow` only selects the window, so it
    * may be a cached time.
    */
-  begin(clock: Clock, roughly: MonotonicMs = clock.now()): Timing | undefined {
-    if (roughly >= this.#windowEndsAt) {
-      this.#windowEndsAt = roughly + windowMs;
+  begin(clock: Clock, approximateNow: MonotonicMs = clock.now()): Timing | undefined {
+    if (approximateNow >= this.#windowEndsAt) {
+      this.#windowEndsAt = approximateNow + windowMs;
       this.#exactLeft = exactMax;
     }
     if (this.#exactLeft > 0) {

@@ -48,7 +48,7 @@ export function headToText({ name, help, kind }: Omit<MetricFamily, 'series'>): 
 
 /** Formats the lines of one series. `first` is an extra label to put first, such as `process="1"`. */
 export function seriesToText(name: string, sample: SeriesSample, first = ''): string {
-  const own = knownLabels(sample.labels);
+  const own = formatLabels(sample.labels);
   const labels = first === '' ? own : `{${first}${own === '' ? '}' : `,${own.slice(1)}`}`;
   if ('value' in sample) return `${name}${labels} ${toNumber(sample.value)}\n`;
   const start = labels === '' ? '{' : `${labels.slice(0, -1)},`;
@@ -61,14 +61,14 @@ export function seriesToText(name: string, sample: SeriesSample, first = ''): st
 }
 
 /** Cache of formatted labels. A series always uses the same labels object, so they are escaped only once. */
-const labelTexts = new WeakMap<MetricLabels, string>();
+const formattedLabels = new WeakMap<MetricLabels, string>();
 
 /** Formats the labels that follow the name of a series, and caches the result. */
-export function knownLabels(labels: MetricLabels): string {
-  const known = labelTexts.get(labels);
+export function formatLabels(labels: MetricLabels): string {
+  const known = formattedLabels.get(labels);
   if (known !== undefined) return known;
   const text = labelsToText(labels);
-  labelTexts.set(labels, text);
+  formattedLabels.set(labels, text);
   return text;
 }
 

@@ -5,7 +5,7 @@ import { updateOnRead, updatesOf } from './metric-updates.js';
 import {
   type FamilyReader,
   type HistogramSample,
-  knownLabels,
+  formatLabels,
   type MetricFamily,
   metricsToText,
   type SeriesSample,
@@ -194,7 +194,7 @@ function distributionToSample({ labels, store }: Series<Distribution>): Histogra
 
 const overflowLabels: MetricLabels = { overflow: 'true' };
 /** The labels that an overflow series retains, because alerts select by them. */
-const keptLabels: ReadonlySet<string> = new Set(['event', 'state', 'reason']);
+const retainedLabels: ReadonlySet<string> = new Set(['event', 'state', 'reason']);
 /**
  * Maximum number of overflow series per family, because a program may also fill the retained labels from outside.
  * Beyond it, an overflow series retains no labels.
@@ -264,12 +264,12 @@ class SeriesTable<T> {
     const { seriesMax, bytes } = this.#limits;
     const isFull = size >= seriesMax || (bytes > textBytesMax && size * this.#lines >= smallFamilyLines);
     if (!isFull || isUnlimited(name)) return this.#add(family, labels, false);
-    const kept = {
+    const reduced = {
       ...overflowLabels,
-      ...Object.fromEntries(Object.entries(labels).filter(([label]) => keptLabels.has(label))),
+      ...Object.fromEntries(Object.entries(labels).filter(([label]) => retainedLabels.has(label))),
     };
-    const hasRoom = family.overflows < overflowSeriesMax || family.byLabels.has(labelsToKey(kept));
-    return this.#add(family, hasRoom ? kept : overflowLabels, true);
+    const hasRoom = family.overflows < overflowSeriesMax || family.byLabels.has(labelsToKey(reduced));
+    return this.#add(family, hasRoom ? reduced : overflowLabels, true);
   }
 
   find(name: string, labels: MetricLabels): T | undefined {
@@ -315,8 +315,8 @@ class SeriesTable<T> {
     const key = labelsToKey(labels);
     const known = family.byLabels.get(key);
     if (known !== undefined) return known;
-    const own = Object.fromEntries(cutLabels(labels));
-    const bytes = this.#lines * (family.name.length + utf8Length(knownLabels(own)) + 24);
+    const own = Object.fromEntries(truncateLabels(labels));
+    const bytes = this.#lines * (family.name.length + utf8Length(formatLabels(own)) + 24);
     const series = { labels: own, bytes, isOverflow, store: this.#create(family.name, family.buckets) };
     this.#limits.bytes += bytes;
     family.bytes += bytes;
@@ -393,14 +393,14 @@ function boundsFor(name: string): readonly number[] {
 
 /** Returns a key that is equal for equal labels, in any order. */
 function labelsToKey(labels: MetricLabels): string {
-  return JSON.stringify(cutLabels(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
+  return JSON.stringify(truncateLabels(labels).toSorted(([left], [right]) => (left < right ? -1 : 1)));
 }
 
 /**
  * Truncates label values, so long values with the same prefix share a series. A lone surrogate is replaced as UTF-8
  * encoding would, so that no series appears twice.
  */
-function cutLabels(labels: MetricLabels): [string, string][] {
+function truncateLabels(labels: MetricLabels): [string, string][] {
   return Object.entries<unknown>(labels).map(([name, value]) => [
     name,
     String(value)

@@ -13,17 +13,17 @@ export function captureContext(): AsyncContext {
 }
 
 /** The context in which this module was loaded. No node was running yet, so it belongs to no request. */
-const outside = captureContext();
+const rootContext = captureContext();
 
 /**
  * A cheap substitute for a new `AsyncResource`. Before Node.js 24, `enterWith` writes its store into the running
- * resource. An object that inherits from `outside` isolates such a store as a new resource would, but triggers no async
+ * resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but triggers no async
  * hooks.
  */
 class DerivedContext {
   declare readonly runInAsyncScope: AsyncContext['runInAsyncScope'];
 }
-Object.setPrototypeOf(DerivedContext.prototype, outside);
+Object.setPrototypeOf(DerivedContext.prototype, rootContext);
 
 /**
  * Whether `DerivedContext` works. It does not if the runtime's `AsyncResource` has private fields, which are not
@@ -44,7 +44,7 @@ const isDerivable = canDerive();
  * link.
  */
 export function createEmptyContext(): AsyncContext {
-  return isDerivable ? new DerivedContext() : outside.runInAsyncScope(captureContext);
+  return isDerivable ? new DerivedContext() : rootContext.runInAsyncScope(captureContext);
 }
 
 /**

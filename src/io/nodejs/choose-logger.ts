@@ -9,7 +9,13 @@ import {
   type LogLevel,
   silentLogger,
 } from '../../base/logger.js';
-import { type Notice, RepeatLimitLogger, noticeToJson, noticeToLine, noticeToText } from './repeat-limit-logger.js';
+import {
+  type LogEntry,
+  RepeatLimitLogger,
+  logEntryToJson,
+  logEntryToLine,
+  logEntryToString,
+} from './repeat-limit-logger.js';
 import { NodeClock } from './node-clock.js';
 import { printOrDrop } from './print-or-drop.js';
 
@@ -36,9 +42,9 @@ export function chooseLogger(
   if (given === false) return silentLogger;
   // This is the command line's logger. It is not wrapped, so that the node can change its level.
   if (given instanceof RepeatLimitLogger) return given;
-  const print = (notice: Notice, timeMs: number): void => {
+  const print = (notice: LogEntry, timeMs: number): void => {
     const line =
-      logFormat === 'json' ? noticeToJson(notice, timeMs) : `scalebus ${name}: ${noticeToLine(notice, timeMs)}`;
+      logFormat === 'json' ? logEntryToJson(notice, timeMs) : `scalebus ${name}: ${logEntryToLine(notice, timeMs)}`;
     printOrDrop(`${line}\n`);
   };
   const printer = new RepeatLimitLogger(new NodeClock(), print, logLevel);
@@ -55,7 +61,7 @@ export function chooseLogger(
 export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
   if (!('info' in given)) {
     return createLogger((level, text, fields) => {
-      const line = noticeToText({ text, fields, repeats: 0 });
+      const line = logEntryToString({ text, fields, repeats: 0 });
       if (level === 'info') given.log(line);
       else if (given[level] === undefined) given.error(line);
       else given[level](line);

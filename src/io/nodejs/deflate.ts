@@ -6,16 +6,16 @@ import type { Compressor } from '../codec/compressor.js';
 /** Uses the fastest compression level, which saves almost as much on slow links as the higher ones. */
 const options = { level: constants.Z_BEST_SPEED };
 
-const packLater = promisify<Uint8Array, typeof options, Uint8Array>(deflateRaw);
-const unpackLater = promisify<Uint8Array, { readonly maxOutputLength: number }, Uint8Array>(inflateRaw);
+const deflateRawAsync = promisify<Uint8Array, typeof options, Uint8Array>(deflateRaw);
+const inflateRawAsync = promisify<Uint8Array, { readonly maxOutputLength: number }, Uint8Array>(inflateRaw);
 
 /** Deflate (RFC 1951) from `node:zlib`, running on the thread pool. */
 export const deflate: Compressor = {
   name: 'deflate',
-  pack: (bytes) => packLater(bytes, options),
+  pack: (bytes) => deflateRawAsync(bytes, options),
   unpack: async (packed, maxOutputLength) => {
     try {
-      return await unpackLater(packed, { maxOutputLength });
+      return await inflateRawAsync(packed, { maxOutputLength });
     } catch (cause) {
       throw malformed(cause);
     }
@@ -23,7 +23,7 @@ export const deflate: Compressor = {
 };
 
 /** Synchronous deflate for simulations, in which nothing may take real time. */
-export const deflateAtOnce: Compressor = {
+export const deflateSync: Compressor = {
   name: 'deflate',
   pack: (bytes) => Promise.resolve(deflateRawSync(bytes, options)),
   unpack: async (packed, maxOutputLength) => {

@@ -17,14 +17,14 @@ import { utf8Length } from '../../base/text.js';
  * Each process creates its own socket before it scans for others, so if two start concurrently, at least one sees the
  * other.
  */
-export async function lockFolder(folder: string): Promise<() => Promise<void>> {
-  if (process.platform === 'win32') return lockByPipe(folder);
+export async function lockDirectory(directory: string): Promise<() => Promise<void>> {
+  if (process.platform === 'win32') return lockByPipe(directory);
   for (let attempt = 1; ; attempt += 1) {
-    const lock = await putSocket(folder);
-    const owner = await findOwner(folder, lock.name);
+    const lock = await createLockSocket(directory);
+    const owner = await findOwner(directory, lock.name);
     if (owner === undefined) return lock.release;
     await lock.release();
-    if (attempt === attemptsMax) throw inUseError(folder, owner);
+    if (attempt === attemptsMax) throw inUseError(directory, owner);
     // Two concurrent processes may both back off, so retry after a random delay.
     await new Promise((resolve) => setTimeout(resolve, 20 + (randomBytes(1)[0] ?? 0)));
   }
@@ -42,13 +42,13 @@ interface SocketLock {
  * Creates this process's lock socket. It is renamed into place only once it listens; otherwise it would be mistaken for
  * a stale lock.
  */
-async function putSocket(folder: string): Promise<SocketLock> {
+async function createLockSocket(directory: string): Promise<SocketLock> {
   const name = `lock-${process.pid}-${randomBytes(6).toString('hex')}`;
   const server = createServer((socket) => socket.destroy());
-  await atShortPath(folder, `${name}.new`, (path) => listen(server, path));
-  await rename(join(folder, `${name}.new`), join(folder, name));
+  await atShortPath(directory, `${name}.new`, (path) => listen(server, path));
+  await rename(join(directory, `${name}.new`), join(directory, name));
   const release = async (): Promise<void> => {
-    await rm(join(folder, name), { force: true });
+    await rm(join(directory, name), { force: true });
     await new Promise((resolve) => server.close(resolve));
   };
   return { name, release };
@@ -66,17 +66,17 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /** Returns the PID of another process that holds the lock, if any. Removes stale sockets. */
-async function findOwner(folder: string, own: string): Promise<string | undefined> {
-  for (const name of await readdir(folder)) {
+async function findOwner(directory: string, own: string): Promise<string | undefined> {
+  for (const name of await readdir(directory)) {
     const owner = namePattern.exec(name)?.[1];
     if (owner === undefined || name === own) continue;
-    if (await atShortPath(folder, name, answers)) return owner;
-    await rm(join(folder, name), { force: true });
+    if (await atShortPath(directory, name, isListening)) return owner;
+    await rm(join(directory, name), { force: true });
   }
   return undefined;
 }
 
-function answers(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createConnection({ path });
     socket.once('connect', () => {
@@ -94,11 +94,11 @@ function answers(path: string): Promise<boolean> {
  * Calls `use` with a path to `name` that fits the limit for socket paths, about 100 bytes. Long paths go through
  * `/proc/self/fd` on Linux, and through a symlink elsewhere.
  */
-async function atShortPath<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
-  const path = join(folder, name);
+async function atShortPath<T>(directory: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
+  const path = join(directory, name);
   if (utf8Length(path) <= socketPathMax) return use(path);
-  if (process.platform !== 'linux') return throughLink(folder, name, use);
-  const handle = await open(folder, 'r');
+  if (process.platform !== 'linux') return throughLink(directory, name, use);
+  const handle = await open(directory, 'r');
   try {
     return await use(`/proc/self/fd/${handle.fd}/${name}`);
   } finally {
@@ -107,15 +107,15 @@ async function atShortPath<T>(folder: string, name: string, use: (path: string) 
 }
 
 /** Reaches the directory through a symlink, in a new temporary directory that only this user can modify. */
-async function throughLink<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
+async function throughLink<T>(directory: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
   const fits = utf8Length(join(tmpdir(), 'scalebus-XXXXXX/d', name)) <= socketPathMax;
-  const place = await mkdtemp(join(fits ? tmpdir() : '/tmp', 'scalebus-'));
+  const tempDirectory = await mkdtemp(join(fits ? tmpdir() : '/tmp', 'scalebus-'));
   try {
-    await symlink(await realpath(folder), join(place, 'd'));
-    return await use(join(place, 'd', name));
+    await symlink(await realpath(directory), join(tempDirectory, 'd'));
+    return await use(join(tempDirectory, 'd', name));
   } finally {
     // This removes the link, and does not follow it.
-    await rm(place, { recursive: true });
+    await rm(tempDirectory, { recursive: true });
   }
 }
 
@@ -124,22 +124,22 @@ const socketPathMax = 100;
 /**
  * Windows has no sockets in the file system, so the lock is a named pipe whose name is a hash of the directory's path.
  */
-async function lockByPipe(folder: string): Promise<() => Promise<void>> {
+async function lockByPipe(directory: string): Promise<() => Promise<void>> {
   const id = createHash('sha256')
-    .update((await realpath(folder)).toLowerCase())
+    .update((await realpath(directory)).toLowerCase())
     .digest('hex')
     .slice(0, 32);
   const server = createServer((socket) => socket.destroy());
   try {
     await listen(server, `\\\\.\\pipe\\scalebus-${id}`);
   } catch (cause) {
-    throw new ClusterError('in-use', `another process uses the data directory ${folder}`, { cause });
+    throw new ClusterError('in-use', `another process uses the data directory ${directory}`, { cause });
   }
   return () => new Promise((resolve) => server.close(() => resolve()));
 }
 
-function inUseError(folder: string, owner: string): ClusterError {
-  return new ClusterError('in-use', `process ${owner} uses the data directory ${folder}`, {
+function inUseError(directory: string, owner: string): ClusterError {
+  return new ClusterError('in-use', `process ${owner} uses the data directory ${directory}`, {
     details: { pid: Number(owner) },
   });
 }

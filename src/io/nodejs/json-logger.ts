@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.js';
 import { errorText, isError } from '../../base/errors.js';
-import { isStackLeftOut } from '../../base/handler-bugs.js';
+import { isStackSuppressed } from '../../base/handler-bugs.js';
 import { cutForLog, escapeControls } from '../../base/log-text.js';
 import { includesLevel, type LogFields, type Logger, type LogLevel, logLevels } from '../../base/logger.js';
 import { checkOptionNames, checkWord } from '../../base/option-checks.js';
@@ -59,7 +59,7 @@ export class JsonLogger implements Logger {
       level,
       text,
     };
-    const hasStacks = fields === undefined || !isStackLeftOut(fields);
+    const hasStacks = fields === undefined || !isStackSuppressed(fields);
     for (const [name, value] of Object.entries({ ...this.#fields, ...fields })) {
       if (value !== undefined) line[name in line ? `field.${name}` : name] = toLoggable(value, hasStacks);
     }

@@ -17,9 +17,9 @@ import { runOutside } from './async-context.js';
  * both a real and a fake timer, and the first to fire wins. A test can thus advance past a deadline, and `stop()` still
  * completes if the fake time never advances.
  */
-let real = { ...timers };
+let realTimers = { ...timers };
 /** The real `setTimeout`, or `undefined` if a test had replaced it before this file was loaded. */
-const realSetTimeout = isReal(real.setTimeout) ? real.setTimeout : undefined;
+const realSetTimeout = isReal(realTimers.setTimeout) ? realTimers.setTimeout : undefined;
 const realNow: unknown = Reflect.get(ownPerformance, 'now');
 const readRealNow = ownPerformance.now.bind(ownPerformance);
 
@@ -32,9 +32,9 @@ function isReal(set: object): boolean {
  * Returns the real timers, capturing them again if the captured ones are fake. `node:test` also mocks the `timers`
  * module, possibly before this file was loaded.
  */
-function findRealTimers(): typeof real {
-  if (!isReal(real.setTimeout) || !isReal(real.setImmediate)) real = { ...timers };
-  return real;
+function findRealTimers(): typeof realTimers {
+  if (!isReal(realTimers.setTimeout) || !isReal(realTimers.setImmediate)) realTimers = { ...timers };
+  return realTimers;
 }
 
 /**
@@ -69,7 +69,7 @@ export function wasDateFake(): boolean {
 }
 
 function readNow(): number {
-  return setTimeout === real.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
+  return setTimeout === realTimers.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
 }
 
 /** Used to schedule microtasks. A test runner may replace `queueMicrotask`, but not promise callbacks. */
@@ -81,9 +81,9 @@ const settled = Promise.resolve();
  */
 export class NodeClock implements Clock {
   /** Callbacks that are queued for the end of the turn. */
-  #runs: (() => void)[] = [];
+  #callbacks: (() => void)[] = [];
   /** True from scheduling `#endTurn` until it has finished. */
-  #isPlanned = false;
+  #isScheduled = false;
 
   now(): MonotonicMs {
     return toMonotonicMs(readNow());
@@ -114,35 +114,35 @@ export class NodeClock implements Clock {
   }
 
   afterTurn(run: () => void): void {
-    this.#runs.push(run);
-    this.#plan();
+    this.#callbacks.push(run);
+    this.#scheduleEndOfTurn();
   }
 
   afterTurnOrSooner(run: () => void): void {
-    if (this.#runs.push(run) === 1 && !this.#isPlanned) void settled.then(this.#endEarly);
+    if (this.#callbacks.push(run) === 1 && !this.#isScheduled) void settled.then(this.#endEarly);
   }
 
   /**
    * Schedules `#endTurn`, in an empty async context: the callbacks of a turn serve many requests, and must not inherit
    * the context of the first.
    */
-  #plan(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
+  #scheduleEndOfTurn(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     runOutside(this.#setImmediate);
   }
 
   readonly #setImmediate = (): void => {
     setImmediate(this.#endTurn);
-    if (setImmediate !== real.setImmediate) findRealTimers().setImmediate(this.#endTurn);
+    if (setImmediate !== realTimers.setImmediate) findRealTimers().setImmediate(this.#endTurn);
   };
 
   readonly #endEarly = (): void => {
-    if (this.#isPlanned) return;
+    if (this.#isScheduled) return;
     try {
       runOutside(this.#runAll);
     } finally {
-      if (this.#runs.length > 0) this.#plan();
+      if (this.#callbacks.length > 0) this.#scheduleEndOfTurn();
     }
   };
 
@@ -153,25 +153,25 @@ export class NodeClock implements Clock {
   readonly #endTurn = (): void => {
     try {
       this.#runAll();
-      if (this.#runs.length > 0) this.#runAll();
+      if (this.#callbacks.length > 0) this.#runAll();
     } finally {
-      this.#isPlanned = false;
-      if (this.#runs.length > 0) this.#plan();
+      this.#isScheduled = false;
+      if (this.#callbacks.length > 0) this.#scheduleEndOfTurn();
     }
   };
 
   readonly #runAll = (): void => {
-    const runs = this.#runs;
-    this.#runs = [];
+    const callbacks = this.#callbacks;
+    this.#callbacks = [];
     let done = 0;
     try {
-      for (const run of runs) {
+      for (const run of callbacks) {
         done += 1;
         run();
       }
     } finally {
       // If a callback threw, requeue the callbacks after it.
-      if (done < runs.length) this.#runs = [...runs.slice(done), ...this.#runs];
+      if (done < callbacks.length) this.#callbacks = [...callbacks.slice(done), ...this.#callbacks];
     }
   };
 }
@@ -207,13 +207,13 @@ class Timer {
   }
 
   readonly cancel = (): void => {
-    real.clearTimeout(this.#timeout);
+    realTimers.clearTimeout(this.#timeout);
     this.#cancelFake?.();
   };
 
   #start(): NodeJS.Timeout {
     const delayMs = Math.min(Math.max(Math.ceil(this.#at - readNow()), 0), delayMaxMs);
-    const timeout = setTimeout === real.setTimeout ? setTimeout(this.#expire, delayMs) : this.#startBoth(delayMs);
+    const timeout = setTimeout === realTimers.setTimeout ? setTimeout(this.#expire, delayMs) : this.#startBoth(delayMs);
     return this.#holdsProcess ? timeout : timeout.unref();
   }
 
@@ -228,7 +228,7 @@ class Timer {
     const fake = setFake(() => {
       if (!isWaiting) return;
       isWaiting = false;
-      real.clearTimeout(timeout);
+      realTimers.clearTimeout(timeout);
       this.#expire();
     }, delayMs);
     if (!this.#holdsProcess) fake.unref();
@@ -237,7 +237,7 @@ class Timer {
       if (isWaiting && setTimeout === setFake) clearTimeout(fake);
       isWaiting = false;
     };
-    const timeout = real.setTimeout(() => {
+    const timeout = realTimers.setTimeout(() => {
       this.cancel();
       const behindMs = Math.ceil(this.#at - readNow());
       if (behindMs > 0 && isTimeFake()) findFakeTime().aheadMs += behindMs;

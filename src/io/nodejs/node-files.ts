@@ -3,10 +3,10 @@ import { type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat, statfs 
 import { join } from 'node:path';
 import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
-import { lockFolder } from './folder-lock.js';
+import { lockDirectory } from './folder-lock.js';
 import { findSystemCode } from '../transport/transport-errors.js';
-import { fileMode, folderMode } from './private-folder.js';
-import { fromDiskName, repeatWhileBlocked, toDiskPath } from './windows-files.js';
+import { fileMode, directoryMode } from './private-folder.js';
+import { fromDiskName, retryWhileBlocked, toDiskPath } from './windows-files.js';
 
 /** A data directory on a real disk. */
 export class NodeFiles implements Files {
@@ -17,15 +17,15 @@ export class NodeFiles implements Files {
   }
 
   lock(): Promise<() => Promise<void>> {
-    return attempt(this.#root, async () => {
-      await mkdir(this.#root, { recursive: true, mode: folderMode });
-      return lockFolder(this.#root);
+    return withFileErrors(this.#root, async () => {
+      await mkdir(this.#root, { recursive: true, mode: directoryMode });
+      return lockDirectory(this.#root);
     });
   }
 
-  list(folder: string): Promise<readonly FileEntry[]> {
-    const path = this.#path(folder);
-    return attempt(path, async () => {
+  list(directory: string): Promise<readonly FileEntry[]> {
+    const path = this.#path(directory);
+    return withFileErrors(path, async () => {
       const entries = await readdir(path, { withFileTypes: true }).catch(ignoreMissing);
       return Promise.all(
         (entries ?? []).map(async (entry) => ({
@@ -38,44 +38,44 @@ export class NodeFiles implements Files {
   }
 
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
-    const place = this.#path(path);
-    return attempt(place, async () => new NodeFile(place, await open(place, flagsOf[mode], fileMode)));
+    const diskPath = this.#path(path);
+    return withFileErrors(diskPath, async () => new NodeFile(diskPath, await open(diskPath, flagsOf[mode], fileMode)));
   }
 
   makeFolder(path: string): Promise<void> {
-    const place = this.#path(path);
-    return attempt(place, async () => void (await mkdir(place, { recursive: true, mode: folderMode })));
+    const diskPath = this.#path(path);
+    return withFileErrors(diskPath, async () => void (await mkdir(diskPath, { recursive: true, mode: directoryMode })));
   }
 
   rename(from: string, to: string): Promise<void> {
-    return attempt(from, () => repeatWhileBlocked(() => rename(this.#path(from), this.#path(to))));
+    return withFileErrors(from, () => retryWhileBlocked(() => rename(this.#path(from), this.#path(to))));
   }
 
   remove(path: string): Promise<void> {
-    const place = this.#path(path);
-    return attempt(place, async () => {
-      const entry = await stat(place).catch(ignoreMissing);
-      if (entry?.isDirectory() === true) await rmdir(place);
-      else await rm(place, { force: true });
+    const diskPath = this.#path(path);
+    return withFileErrors(diskPath, async () => {
+      const entry = await stat(diskPath).catch(ignoreMissing);
+      if (entry?.isDirectory() === true) await rmdir(diskPath);
+      else await rm(diskPath, { force: true });
     });
   }
 
   syncFolder(path: string): Promise<void> {
-    const place = this.#path(path);
+    const diskPath = this.#path(path);
     // Windows cannot open a directory, and persists directory entries without a sync.
     if (process.platform === 'win32') return Promise.resolve();
-    return attempt(place, async () => {
-      const folder = await open(place, 'r');
+    return withFileErrors(diskPath, async () => {
+      const directory = await open(diskPath, 'r');
       try {
-        await folder.sync();
+        await directory.sync();
       } finally {
-        await folder.close();
+        await directory.close();
       }
     });
   }
 
   space(): Promise<DiskSpace> {
-    return attempt(this.#root, async () => {
+    return withFileErrors(this.#root, async () => {
       const { bavail, blocks, bsize } = await statfs(this.#root);
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     });
@@ -99,7 +99,7 @@ class NodeFile implements OpenFile {
   }
 
   read(into: Uint8Array, at: number): Promise<number> {
-    return attempt(this.#path, async () => {
+    return withFileErrors(this.#path, async () => {
       let done = 0;
       while (done < into.length) {
         const { bytesRead } = await this.#handle.read(into, done, into.length - done, at + done);
@@ -113,7 +113,7 @@ class NodeFile implements OpenFile {
   write(parts: readonly Uint8Array[], at: number): Promise<void> {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const finish = ({ bytesWritten }: { readonly bytesWritten: number }): Promise<void> | undefined =>
-      bytesWritten < bytes ? attempt(this.#path, () => this.#writeRest(parts, at, bytesWritten)) : undefined;
+      bytesWritten < bytes ? withFileErrors(this.#path, () => this.#writeRest(parts, at, bytesWritten)) : undefined;
     return this.#handle.writev([...parts], at).then(finish, this.#fail);
   }
 
@@ -153,7 +153,7 @@ class NodeFile implements OpenFile {
 }
 
 /** Runs a file operation, and converts its error to a `ClusterError`. */
-async function attempt<T>(path: string, call: () => Promise<T>): Promise<T> {
+async function withFileErrors<T>(path: string, call: () => Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (cause) {

@@ -126,18 +126,18 @@ const loaded = new Set<keyof Peers>();
 export async function loadPeer<Name extends keyof Peers>(name: Name, user: string): Promise<Peers[Name]> {
   const peer = peers[name];
   const install = `npm install ${peer.install}`;
-  for (const [part, range] of loaded.has(name) ? [] : Object.entries(peer.versions)) {
-    const version = findVersion(part);
+  for (const [packageName, range] of loaded.has(name) ? [] : Object.entries(peer.versions)) {
+    const version = findVersion(packageName);
     if (version === undefined) continue;
     if (!isInRange(version, range)) {
-      throw new ClusterError('invalid-options', `${user} does not work with ${part} ${version}: ${install}`);
+      throw new ClusterError('invalid-options', `${user} does not work with ${packageName} ${version}: ${install}`);
     }
   }
   const library = await peer.load((cause) => {
     const isMissing = String(readField(cause, 'code')).endsWith('MODULE_NOT_FOUND');
-    const fault = isMissing ? 'needs a client library' : `cannot load its client library (${errorText(cause)})`;
+    const problem = isMissing ? 'needs a client library' : `cannot load its client library (${errorText(cause)})`;
     // A restart is needed because Node.js caches a failed import until the process exits.
-    throw new ClusterError('invalid-options', `${user} ${fault}: ${install}, then restart the node`, { cause });
+    throw new ClusterError('invalid-options', `${user} ${problem}: ${install}, then restart the node`, { cause });
   });
   loaded.add(name);
   return library;
@@ -147,8 +147,12 @@ export async function loadPeer<Name extends keyof Peers>(name: Name, user: strin
  * Returns the message with which `loadPeer` would reject, if any. A package that is installed in a supported version is
  * not loaded.
  */
-export async function findPeerFault(name: keyof Peers, user: string): Promise<string | undefined> {
-  if (Object.entries(peers[name].versions).every(([part, range]) => isInRange(findVersion(part) ?? '0', range))) {
+export async function findPeerError(name: keyof Peers, user: string): Promise<string | undefined> {
+  if (
+    Object.entries(peers[name].versions).every(([packageName, range]) =>
+      isInRange(findVersion(packageName) ?? '0', range),
+    )
+  ) {
     return undefined;
   }
   const [result] = await Promise.allSettled([loadPeer(name, user)]);
@@ -165,8 +169,8 @@ function isInRange(version: string, [from, below]: readonly [from: string, below
  */
 function findVersion(name: string): string | undefined {
   // A CommonJS bundle has no `import.meta.url`.
-  const folders = URL.canParse(import.meta.url) ? createRequire(import.meta.url).resolve.paths(name) : [];
-  const file = folders?.map((folder) => join(folder, name, 'package.json')).find((path) => existsSync(path));
+  const directories = URL.canParse(import.meta.url) ? createRequire(import.meta.url).resolve.paths(name) : [];
+  const file = directories?.map((directory) => join(directory, name, 'package.json')).find((path) => existsSync(path));
   return file === undefined ? undefined : String(readField(JSON.parse(readFileSync(file, 'utf8')), 'version'));
 }
 

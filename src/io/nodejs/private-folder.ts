@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Logger } from '../../base/logger.js';
 
 /** Mode of data directories. Only the owner has access, because they hold the secrets of accounts and devices. */
-export const folderMode = 0o700;
+export const directoryMode = 0o700;
 /** Mode of data files: only the owner can read and write them. */
 export const fileMode = 0o600;
 
@@ -18,19 +18,20 @@ export async function makePrivate(root: string, logger: Logger): Promise<void> {
   if (process.platform === 'win32') return;
   // Ignore a failure: a mounted volume often belongs to another user, which is harmless as long as `logs` is
   // restricted.
-  await Promise.allSettled([closeIfOnlyData(root)]);
-  await close(join(root, 'logs')).catch((error: unknown) => {
+  await Promise.allSettled([restrictIfOnlyData(root)]);
+  await restrictAccess(join(root, 'logs')).catch((error: unknown) => {
     logger.warn('other users of this machine can read the data directory: give it the mode 700', { path: root, error });
   });
 }
 
-async function closeIfOnlyData(root: string): Promise<void> {
-  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end)/.test(name))) await close(root);
+async function restrictIfOnlyData(root: string): Promise<void> {
+  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end)/.test(name)))
+    await restrictAccess(root);
 }
 
-async function close(folder: string): Promise<void> {
-  const { mode } = await stat(folder);
+async function restrictAccess(directory: string): Promise<void> {
+  const { mode } = await stat(directory);
   // The setgid bit means that a group shares the directory on purpose, as with `fsGroup` in Kubernetes.
-  const taken = (mode & setGroupBit) === 0 ? 0o077 : 0o007;
-  if ((mode & taken) !== 0) await chmod(folder, mode & 0o7777 & ~taken);
+  const removedBits = (mode & setGroupBit) === 0 ? 0o077 : 0o007;
+  if ((mode & removedBits) !== 0) await chmod(directory, mode & 0o7777 & ~removedBits);
 }

@@ -5,13 +5,13 @@ import type { ProcessFacts } from '../../base/process-facts.js';
  * Reads information about this process and its machine. The MAC address is that of the external interface with the
  * address `host`, or else of the first external interface.
  */
-export function readProcessFacts(host: string): ProcessFacts {
+export function readProcessInfo(host: string): ProcessFacts {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  const cards = all.filter(({ internal }) => !internal);
+  const external = all.filter(({ internal }) => !internal);
   return {
     hostName: hostname(),
-    addresses: (cards.length > 0 ? cards : all).map(({ address }) => address),
-    mac: (cards.find(({ address }) => address === host) ?? cards[0])?.mac ?? '',
+    addresses: (external.length > 0 ? external : all).map(({ address }) => address),
+    mac: (external.find(({ address }) => address === host) ?? external[0])?.mac ?? '',
     pid: process.pid,
     platform: process.platform,
     nodeVersion: process.versions.node,

@@ -4,9 +4,9 @@ import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 
-type Reading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
+type HeapReading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
 
-const listeners = new Set<(reading: Reading) => void>();
+const listeners = new Set<(reading: HeapReading) => void>();
 let knownLimitBytes: number | undefined;
 let knownMemoryBytes: number | undefined;
 let isObserving = false;
@@ -17,13 +17,13 @@ let collectedAtMs = 0;
  * Time since the last major GC after which a reading is marked `isOld`. A heap that approaches its limit is collected
  * far more often.
  */
-const freshMs = 10_000;
+const staleAfterMs = 10_000;
 
 /**
  * Estimates the live size of the old generation. Its current size includes garbage, so the estimate is capped at the
  * size after the last major GC.
  */
-export function readHeap(): Reading {
+export function readHeap(): HeapReading {
   if (!isObserving) {
     isObserving = true;
     new PerformanceObserver((list) => {
@@ -37,12 +37,12 @@ export function readHeap(): Reading {
   return {
     liveBytes: Math.min(survivedBytes, readOldBytes()),
     limitBytes: readHeapLimit(),
-    isOld: performance.now() - collectedAtMs > freshMs,
+    isOld: performance.now() - collectedAtMs > staleAfterMs,
   };
 }
 
 /** Calls the listener after each major GC. */
-export function watchHeap(listener: (reading: Reading) => void): Unlisten {
+export function watchHeap(listener: (reading: HeapReading) => void): Unlisten {
   readHeap();
   listeners.add(listener);
   return () => void listeners.delete(listener);

@@ -7,7 +7,7 @@ import { toJson as toPlainJson } from '../../base/plain-json.js';
 import { toLoggable } from './json-logger.js';
 
 /** A log entry. */
-export interface Notice {
+export interface LogEntry {
   readonly level: LogLevel;
   readonly text: string;
   readonly fields: LogFields;
@@ -25,14 +25,14 @@ export interface LevelState {
 }
 
 type PrinterClock = Pick<Clock, 'now' | 'wallMs' | 'setTimer'>;
-type Print = (notice: Notice, timeMs: number) => void;
+type Print = (entry: LogEntry, timeMs: number) => void;
 
 /** Number of entries per message that are compared, and printed if they differ. Later ones are only counted. */
 const comparedMax = 5;
 /** Interval at which the count of suppressed entries is printed for each message. */
 const repeatPeriodMs = 60_000;
 /** Maximum number of distinct messages that are counted separately. All further messages share one count. */
-const textsMax = 256;
+const messagesMax = 256;
 
 /**
  * A logger that suppresses repeated errors and warnings. It prints the first entry of a message, or up to five if their
@@ -41,25 +41,25 @@ const textsMax = 256;
  */
 export class RepeatLimitLogger implements Logger {
   readonly #clock: PrinterClock;
-  readonly #print: (notice: Notice) => void;
+  readonly #print: (entry: LogEntry) => void;
   readonly #series = new Map<string, Series>();
   readonly #defaultLevel: LogLevel;
   /** The temporary level that `setLevel` has set, if any. */
-  #change: { readonly level: LogLevel; readonly untilMs: number; readonly cancel: CancelTimer } | undefined;
+  #override: { readonly level: LogLevel; readonly untilMs: number; readonly cancel: CancelTimer } | undefined;
 
   constructor(clock: PrinterClock, print: Print, level: LogLevel = 'warn') {
     this.#clock = clock;
-    this.#print = (notice) => print(notice, clock.wallMs());
+    this.#print = (entry) => print(entry, clock.wallMs());
     this.#defaultLevel = level;
   }
 
   get state(): LevelState {
-    const left = this.#change && { leftMs: Math.max(0, Math.round(this.#change.untilMs - this.#clock.now())) };
+    const left = this.#override && { leftMs: Math.max(0, Math.round(this.#override.untilMs - this.#clock.now())) };
     return { level: this.#level, defaultLevel: this.#defaultLevel, ...left };
   }
 
   get #level(): LogLevel {
-    return this.#change?.level ?? this.#defaultLevel;
+    return this.#override?.level ?? this.#defaultLevel;
   }
 
   /**
@@ -67,26 +67,26 @@ export class RepeatLimitLogger implements Logger {
    * node's logger, which adds the node name.
    */
   setLevel(level: LogLevel, durationMs: number, log: Logger): void {
-    this.#change?.cancel();
+    this.#override?.cancel();
     const untilMs = after(this.#clock.now(), durationMs);
-    this.#change = { level, untilMs, cancel: this.#clock.setTimer(untilMs, () => this.resetLevel(log)) };
+    this.#override = { level, untilMs, cancel: this.#clock.setTimer(untilMs, () => this.resetLevel(log)) };
     log.info('the log level was changed', { to: level, durationMs, requested: true });
   }
 
   /** Reverts to the configured level. */
   resetLevel(log: Logger): void {
-    if (this.#change === undefined) return;
-    this.#change.cancel();
-    this.#change = undefined;
+    if (this.#override === undefined) return;
+    this.#override.cancel();
+    this.#override = undefined;
     log.info('the log level is back at its default', { to: this.#defaultLevel, requested: true });
   }
 
   error(text: string, fields: LogFields = {}): void {
-    this.#take({ level: 'error', text, fields, repeats: 0 });
+    this.#printOrCount({ level: 'error', text, fields, repeats: 0 });
   }
 
   warn(text: string, fields: LogFields = {}): void {
-    if (includesLevel(this.#level, 'warn')) this.#take({ level: 'warn', text, fields, repeats: 0 });
+    if (includesLevel(this.#level, 'warn')) this.#printOrCount({ level: 'warn', text, fields, repeats: 0 });
   }
 
   /**
@@ -103,23 +103,23 @@ export class RepeatLimitLogger implements Logger {
     if (this.#level === 'debug') this.#print({ level: 'debug', text, fields, repeats: 0 });
   }
 
-  #take(notice: Notice): void {
-    const key = this.#series.has(notice.text) || this.#series.size < textsMax ? notice.text : '';
+  #printOrCount(entry: LogEntry): void {
+    const key = this.#series.has(entry.text) || this.#series.size < messagesMax ? entry.text : '';
     let series = this.#series.get(key);
     if (series === undefined) {
-      series = { compared: 0, lines: new Set(), repeats: 0, last: notice };
+      series = { compared: 0, lines: new Set(), repeats: 0, last: entry };
       this.#series.set(key, series);
-      this.#wait(key);
+      this.#scheduleSummary(key);
     }
-    const { handlerStack, ...fields } = notice.fields;
-    series.last = { ...notice, fields };
+    const { handlerStack, ...fields } = entry.fields;
+    series.last = { ...entry, fields };
     // Always print an entry with a stack. `StackLimit` has let it through, so it may be a different bug with the same
     // message.
-    if (isNew(series, series.last) || handlerStack !== undefined) this.#print(notice);
+    if (isNew(series, series.last) || handlerStack !== undefined) this.#print(entry);
     else series.repeats += 1;
   }
 
-  #wait(key: string): void {
+  #scheduleSummary(key: string): void {
     this.#clock.setTimer(after(this.#clock.now(), repeatPeriodMs), () => this.#printRepeats(key));
   }
 
@@ -131,7 +131,7 @@ export class RepeatLimitLogger implements Logger {
     }
     this.#print({ ...series.last, repeats: series.repeats });
     series.repeats = 0;
-    this.#wait(key);
+    this.#scheduleSummary(key);
   }
 }
 
@@ -140,32 +140,32 @@ interface Series {
   compared: number;
   readonly lines: Set<string>;
   repeats: number;
-  last: Notice;
+  last: LogEntry;
 }
 
 /**
  * Whether an entry differs from the earlier ones of its series. Only `comparedMax` entries are compared, because an
  * error may recur with every event.
  */
-function isNew(series: Series, notice: Notice): boolean {
+function isNew(series: Series, entry: LogEntry): boolean {
   if (series.compared === comparedMax) return false;
   series.compared += 1;
-  const line = `${notice.level} ${noticeToText(notice)}`;
+  const line = `${entry.level} ${logEntryToString(entry)}`;
   if (series.lines.has(line)) return false;
   series.lines.add(line);
   return true;
 }
 
 /** Formats an entry as one line, with a handler's stack indented below it. The caller adds the node name. */
-export function noticeToLine({ level, ...notice }: Notice, timeMs: number): string {
-  return `${timeToText(timeMs)} ${levelToKind(level)}  ${noticeToText(notice)}`;
+export function logEntryToLine({ level, ...entry }: LogEntry, timeMs: number): string {
+  return `${timeToText(timeMs)} ${levelToKind(level)}  ${logEntryToString(entry)}`;
 }
 
 /**
  * Formats an entry as one line of JSON. Scripts read `kind` and the fields, so a field named `time` or `level` takes
  * precedence over the entry's own.
  */
-export function noticeToJson({ level, text, fields, repeats }: Notice, timeMs: number): string {
+export function logEntryToJson({ level, text, fields, repeats }: LogEntry, timeMs: number): string {
   const shown = Object.fromEntries(
     Object.entries(fields)
       .filter(([, value]) => value !== undefined)
@@ -182,17 +182,21 @@ function levelToKind(level: LogLevel): string {
 }
 
 /** Formats an entry without time and level, for a logger that adds them itself. */
-export function noticeToText({ text, fields: { handlerStack, ...fields }, repeats }: Omit<Notice, 'level'>): string {
+export function logEntryToString({
+  text,
+  fields: { handlerStack, ...fields },
+  repeats,
+}: Omit<LogEntry, 'level'>): string {
   const shown = Object.entries(fields)
     .filter(([name, value]) => value !== undefined && name !== 'nodeName')
-    .map(([name, value]) => `${name}=${cutForLog(fieldToText(value))}`);
+    .map(([name, value]) => `${name}=${cutForLog(fieldToString(value))}`);
   const more = repeats === 0 ? [] : [`(${repeats} more like this in the last minute)`];
   const stack = typeof handlerStack === 'string' ? handlerStack.split('\n') : [];
   return [[text, ...shown, ...more].join('  '), ...stack].map((line) => escapeControls(line)).join('\n  ');
 }
 
 /** Formats a field value. Never throws, whatever value a program has thrown or logged. */
-export function fieldToText(value: unknown): string {
+export function fieldToString(value: unknown): string {
   if (typeof value === 'string') return value;
   if (isError(value)) return errorText(value);
   try {

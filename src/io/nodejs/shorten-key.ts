@@ -4,6 +4,6 @@ import { createHash } from 'node:crypto';
 const digestLength = 128;
 
 /** Returns an in-memory key of at most 128 characters for a topic, id or key. Long strings are hashed. */
-export function shortenKey(text: string): string {
-  return text.length < digestLength ? text : createHash('sha512').update(text).digest('hex');
+export function shortenKey(key: string): string {
+  return key.length < digestLength ? key : createHash('sha512').update(key).digest('hex');
 }

@@ -55,9 +55,9 @@ export function sizeHeap(): void {
       quietMs = utilization > busyShare ? 0 : quietMs + idle + active;
       sampled = performance.eventLoopUtilization();
     }
-    const wanted = chooseFlags(quietMs >= calmMs);
-    for (const flag of wanted) if (!current.includes(flag)) setFlagsFromString(flag);
-    current = wanted;
+    const next = chooseFlags(quietMs >= calmMs);
+    for (const flag of next) if (!current.includes(flag)) setFlagsFromString(flag);
+    current = next;
   }).observe({ entryTypes: ['gc'] });
 }
 

@@ -49,7 +49,11 @@ export class WatchedFiles {
    * `onSettled` is called when the files are assumed to be completely written: after the first read, after `reload`,
    * and when a changed file has been stable for `settleMs`.
    */
-  async watch<T>(paths: readonly string[], read: (...texts: string[]) => T, onSettled?: () => void): Promise<() => T> {
+  async watch<T>(
+    paths: readonly string[],
+    read: (...contents: string[]) => T,
+    onSettled?: () => void,
+  ): Promise<() => T> {
     const stamp = await stampOf(paths);
     let value = await readFiles(paths, read);
     onSettled?.();
@@ -63,7 +67,7 @@ export class WatchedFiles {
       }
     };
     const watch: Watch = { paths, reload, onSettled, loaded: stamp, seen: stamp, settlesAt: Infinity };
-    if (paths.length > 0 && this.#watches.push(watch) === 1) this.#plan();
+    if (paths.length > 0 && this.#watches.push(watch) === 1) this.#schedulePoll();
     return () => value;
   }
 
@@ -95,11 +99,11 @@ export class WatchedFiles {
     for (const run of this.#onStop.splice(0)) run();
   }
 
-  #plan(): void {
+  #schedulePoll(): void {
     if (this.#isStopped) return;
     WatchedFiles.#running.add(this);
-    this.#cancel = this.clock.setTimer(after(this.clock.now(), periodMs), () => {
-      void Promise.all(this.#watches.map((watch) => this.#check(watch))).then(() => this.#plan());
+    this.#cancel = this.clock.setTimer(after(this.clock.now(), pollIntervalMs), () => {
+      void Promise.all(this.#watches.map((watch) => this.#check(watch))).then(() => this.#schedulePoll());
     });
   }
 
@@ -146,7 +150,7 @@ interface Watch {
  * Poll interval. A change takes effect at the second poll, so a user who is removed from a password file is revoked
  * within a second.
  */
-const periodMs = 450;
+const pollIntervalMs = 450;
 
 async function stampOf(paths: readonly string[]): Promise<string> {
   const stamps = paths.map((path) =>
@@ -156,7 +160,7 @@ async function stampOf(paths: readonly string[]): Promise<string> {
 }
 
 /** Calls `read` once with the contents of the files. Rejects with `invalid-options`. */
-export async function readFiles<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<T> {
+export async function readFiles<T>(paths: readonly string[], read: (...contents: string[]) => T): Promise<T> {
   try {
     return read(...(await Promise.all(paths.map(readText))));
   } catch (cause) {

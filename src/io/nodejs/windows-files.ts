@@ -17,11 +17,11 @@ const reserved = /^(?=(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)).|(?<=.)\.$/g;
  * used, so a directory can come from any system or release.
  */
 export function toDiskPath(root: string, path: string): string {
-  return path.split('/').reduce((folder, name) => {
-    const [plain, escaped] = [join(folder, name), join(folder, escapeName(name))];
+  return path.split('/').reduce((directory, name) => {
+    const [plain, escaped] = [join(directory, name), join(directory, escapeName(name))];
     if (plain === escaped) return plain;
-    const [usual, other] = process.platform === 'win32' ? [escaped, plain] : [plain, escaped];
-    return !existsSync(usual) && existsSync(other) ? other : usual;
+    const [preferred, other] = process.platform === 'win32' ? [escaped, plain] : [plain, escaped];
+    return !existsSync(preferred) && existsSync(other) ? other : preferred;
   }, root);
 }
 
@@ -43,7 +43,7 @@ const blockedCodes: ReadonlySet<unknown> = new Set(['EPERM', 'EACCES', 'EBUSY'])
  * Retries `call` on Windows, which refuses to rename a file while a virus scanner reads it. On other systems these
  * errors are permanent.
  */
-export async function repeatWhileBlocked(
+export async function retryWhileBlocked(
   call: () => Promise<void>,
   wait: (ms: number) => Promise<void> = pause,
 ): Promise<void> {

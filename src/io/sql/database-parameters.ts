@@ -28,7 +28,7 @@ export interface DatabaseParameters {
  * certificate is verified by default.
  */
 export function readDatabaseParameters(query: URLSearchParams, option?: ClientTls): DatabaseParameters {
-  const values = new Map([...query].map(([name, value]) => [toPlainName(name), value]));
+  const values = new Map([...query].map(([name, value]) => [normalizeName(name), value]));
   const find = (names: readonly string[]): string | undefined => names.map((name) => values.get(name)).find(Boolean);
   const ca = find(tlsNames.ca);
   const files = withoutUndefined({
@@ -41,9 +41,10 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
   const mode = option === undefined ? readMode(values, ca, Object.keys(files).length > 0) : 'full';
   const optionalTls = mode === 'prefer' || mode === 'allow' ? mode : undefined;
   const isUnused = (name: string): boolean => {
-    if (optionalTls !== undefined && fileNames.has(toPlainName(name))) return true;
+    if (optionalTls !== undefined && fileNames.has(normalizeName(name))) return true;
     return (
-      !isDatabaseParameter(name) && (aboutLogin.test(toPlainName(name)) || (mode !== 'off' && aboutTls.test(name)))
+      !isDatabaseParameter(name) &&
+      (authParameterPattern.test(normalizeName(name)) || (mode !== 'off' && tlsParameterPattern.test(name)))
     );
   };
   return {
@@ -63,7 +64,7 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
 
 /** Says whether `readDatabaseParameters` reads this parameter. */
 export function isDatabaseParameter(name: string): boolean {
-  return knownNames.has(toPlainName(name));
+  return knownNames.has(normalizeName(name));
 }
 
 /** The warning that callers log if `unused` is not empty. */
@@ -72,7 +73,7 @@ export const unusedWarning = 'parameters of a database address have no effect: g
 /**
  * TLS mode. `encrypt` accepts any certificate, `authority` verifies its issuer, and `full` also verifies the host name.
  */
-type Mode = 'off' | 'allow' | 'prefer' | 'encrypt' | 'authority' | 'full';
+type TlsMode = 'off' | 'allow' | 'prefer' | 'encrypt' | 'authority' | 'full';
 
 const tlsNames = {
   ca: ['sslrootcert', 'sslca', 'serversslcert'],
@@ -93,10 +94,11 @@ const knownNames = new Set([
   'allowpublickeyretrieval',
 ]);
 const fileNames = new Set([tlsNames.ca, tlsNames.cert, tlsNames.key, tlsNames.passphrase, tlsNames.crl].flat());
-const aboutLogin = /^(?:gss|krb|kerberos|jaas|require(?:auth|peer))|rsapublickey|publickeypath|authenticationplugin/;
-const aboutTls = /ssl|tls|cert|(?:key|trust)store|channel_?binding/i;
+const authParameterPattern =
+  /^(?:gss|krb|kerberos|jaas|require(?:auth|peer))|rsapublickey|publickeypath|authenticationplugin/;
+const tlsParameterPattern = /ssl|tls|cert|(?:key|trust)store|channel_?binding/i;
 
-function toPlainName(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_]/g, '');
 }
 
@@ -104,18 +106,18 @@ function isOn(values: ReadonlyMap<string, string>, name: string): boolean {
   return !/^(?:false|0|no|off)$/i.test(values.get(name) ?? 'false');
 }
 
-function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, hasFiles: boolean): Mode {
+function readMode(values: ReadonlyMap<string, string>, ca: string | undefined, hasFiles: boolean): TlsMode {
   const word = values.get('sslmode') ?? values.get('sslaccept');
-  if (word !== undefined) return wordToMode(word.toLowerCase(), ca);
+  if (word !== undefined) return parseTlsMode(word.toLowerCase(), ca);
   if (values.get('ssl') === 'no-verify') return 'encrypt';
   if (tlsNames.checked.some((name) => isOn(values, name))) return 'full';
-  if (tlsNames.unchecked.some((name) => isOn(values, name))) return wordToMode('require', ca);
+  if (tlsNames.unchecked.some((name) => isOn(values, name))) return parseTlsMode('require', ca);
   if (['ssl', 'tls', 'usessl'].some((name) => values.has(name))) return 'off';
   return hasFiles || ca !== undefined ? 'full' : 'prefer';
 }
 
 /** Maps a value of `sslmode` or `sslaccept` to a mode. An unknown value gets the safest mode, `full`. */
-function wordToMode(word: string, ca: string | undefined): Mode {
+function parseTlsMode(word: string, ca: string | undefined): TlsMode {
   if (word.startsWith('disable')) return 'off';
   if (word.startsWith('prefer')) return 'prefer';
   if (word.startsWith('allow')) return 'allow';

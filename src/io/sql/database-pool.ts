@@ -19,7 +19,7 @@ export interface PoolOptions {
   readonly connect: (handle: ConnectionHandle) => Promise<PooledConnection>;
 }
 
-interface Member {
+interface PoolEntry {
   readonly handle: ConnectionHandle;
   readonly connection: Promise<PooledConnection>;
   stopIdling?: CancelTimer;
@@ -34,9 +34,9 @@ const idleMs = 10_000;
  */
 export class DatabasePool {
   readonly #options: PoolOptions;
-  readonly #busy = new Set<Member>();
-  readonly #idle: Member[] = [];
-  readonly #waiting = new Set<(member: Member | undefined) => void>();
+  readonly #busy = new Set<PoolEntry>();
+  readonly #idle: PoolEntry[] = [];
+  readonly #waiting = new Set<(entry: PoolEntry | undefined) => void>();
   #isClosed = false;
 
   constructor(options: PoolOptions) {
@@ -49,37 +49,37 @@ export class DatabasePool {
    */
   async run(sql: string, values: readonly string[]): Promise<readonly unknown[]> {
     if (this.#waiting.size >= waitingMax) throw new ClusterError('unavailable', 'too many calls wait for the database');
-    let member: Member | undefined;
-    let take = (_given: Member | undefined): void => undefined;
+    let entry: PoolEntry | undefined;
+    let take = (_given: PoolEntry | undefined): void => undefined;
     const rows = new Promise<PooledConnection>((resolve, reject) => {
       take = (given) => {
-        member = given;
+        entry = given;
         if (given === undefined) reject(new ClusterError('stopped', 'the connections to the database are closed'));
         else resolve(given.connection);
       };
     }).then((connection) => connection.run(sql, values));
     this.#waiting.add(take);
-    this.#serve();
+    this.#assignConnections();
     try {
       return await within(this.#options.clock, this.#options.timeoutMs, rows, 'the database gave no answer');
     } catch (error) {
-      member?.handle.destroy();
+      entry?.handle.destroy();
       throw error;
     } finally {
       this.#waiting.delete(take);
-      if (member !== undefined) this.#release(member);
+      if (entry !== undefined) this.#release(entry);
     }
   }
 
   /** Closes all connections, cancelling the running statements. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#serve();
+    this.#assignConnections();
     for (const { handle } of this.#busy) handle.destroy();
-    await Promise.all(this.#idle.splice(0).map((member) => this.#end(member)));
+    await Promise.all(this.#idle.splice(0).map((entry) => this.#end(entry)));
   }
 
-  #serve(): void {
+  #assignConnections(): void {
     for (const take of this.#waiting) {
       if (!this.#isClosed && this.#busy.size >= this.#options.connectionsMax) return;
       this.#waiting.delete(take);
@@ -87,35 +87,35 @@ export class DatabasePool {
     }
   }
 
-  #acquire(): Member {
-    let member = this.#idle.pop();
-    member?.stopIdling?.();
-    if (member?.handle.destroyed !== false) {
+  #acquire(): PoolEntry {
+    let entry = this.#idle.pop();
+    entry?.stopIdling?.();
+    if (entry?.handle.destroyed !== false) {
       const handle = new Socket();
-      member = { handle, connection: this.#options.connect(handle) };
+      entry = { handle, connection: this.#options.connect(handle) };
     }
-    this.#busy.add(member);
-    return member;
+    this.#busy.add(entry);
+    return entry;
   }
 
-  #release(member: Member): void {
-    this.#busy.delete(member);
-    if (!member.handle.destroyed) {
+  #release(entry: PoolEntry): void {
+    this.#busy.delete(entry);
+    if (!entry.handle.destroyed) {
       const { clock } = this.#options;
-      this.#idle.push(member);
-      member.stopIdling = clock.setTimer(after(clock.now(), idleMs), () => {
-        this.#idle.splice(this.#idle.indexOf(member), 1);
-        void this.#end(member);
+      this.#idle.push(entry);
+      entry.stopIdling = clock.setTimer(after(clock.now(), idleMs), () => {
+        this.#idle.splice(this.#idle.indexOf(entry), 1);
+        void this.#end(entry);
       });
     }
-    this.#serve();
+    this.#assignConnections();
   }
 
   /**
    * Closes a connection gracefully, because servers log abrupt disconnects. If that fails, the connection is just
    * destroyed.
    */
-  async #end({ handle, connection, stopIdling }: Member): Promise<void> {
+  async #end({ handle, connection, stopIdling }: PoolEntry): Promise<void> {
     stopIdling?.();
     const { clock, timeoutMs } = this.#options;
     if (!handle.destroyed) await Promise.allSettled([within(clock, timeoutMs, (await connection).end())]);

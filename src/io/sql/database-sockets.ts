@@ -29,7 +29,7 @@ export const databasePorts = { mysql: 3306, postgresql: 5432 } as const;
 export const uncheckedTls: ConnectTls = { rejectUnauthorized: false };
 
 /** Idle timeout of the socket that sends a cancel request. */
-const cancelSilenceMs = 2000;
+const cancelIdleTimeoutMs = 2000;
 
 /**
  * Manages the sockets behind one `ConnectionHandle`: one per login attempt, and one for a cancel request.
@@ -74,9 +74,9 @@ export class DatabaseSockets {
   run<Result>(statement: () => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.#handle.destroyed) throw closedError();
-      const answer = statement();
+      const result = statement();
       this.#running.add(reject);
-      answer.finally(() => this.#running.delete(reject)).then(resolve, reject);
+      result.finally(() => this.#running.delete(reject)).then(resolve, reject);
     });
   }
 
@@ -87,11 +87,11 @@ export class DatabaseSockets {
     const cancel = this.#running.size > 0 ? this.#cancel : undefined;
     for (const reject of this.#running) reject(closedError());
     if (cancel !== undefined) {
-      const other = new Socket().setNoDelay().setTimeout(cancelSilenceMs);
-      other.on('timeout', () => other.destroy(new Error(`no answer within ${cancelSilenceMs} ms`)));
+      const cancelSocket = new Socket().setNoDelay().setTimeout(cancelIdleTimeoutMs);
+      cancelSocket.on('timeout', () => cancelSocket.destroy(new Error(`no answer within ${cancelIdleTimeoutMs} ms`)));
       // Cancel before closing: PgBouncer forwards the request only while the client is still connected.
-      await cancel(other).catch((error: unknown) => this.#login.onCancelError?.(error));
-      other.destroy();
+      await cancel(cancelSocket).catch((error: unknown) => this.#login.onCancelError?.(error));
+      cancelSocket.destroy();
     }
     socket.destroy();
   }

@@ -6,7 +6,7 @@ import { findDatabaseKind, withoutJdbc } from './database-kind.js';
 import { type DatabaseParameters, isDatabaseParameter, readDatabaseParameters } from './database-parameters.js';
 
 /** A database URL, and the options that override its parts. */
-export interface GivenDatabase {
+export interface DatabaseUrlOptions {
   readonly url: string;
   readonly username?: string;
   readonly password?: string | number;
@@ -28,7 +28,7 @@ export interface DatabaseAddress extends DatabaseParameters {
  * Parses a URL, which must have one host and a database. Driver tuning parameters are ignored, because scalebus tunes
  * these connections itself.
  */
-export function readDatabaseUrl(options: GivenDatabase): DatabaseAddress {
+export function readDatabaseUrl(options: DatabaseUrlOptions): DatabaseAddress {
   const url = findDatabaseKind(options.url) === undefined ? undefined : new URL(withoutJdbc(options.url));
   if (url === undefined || !/^[^,]+$/.test(url.hostname) || url.pathname.length < 2) {
     const text = 'the url of a database needs one host and a database, such as jdbc:mysql://db:3306/shop';
@@ -55,7 +55,7 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   const query = new URLSearchParams(url.search);
   const read = readDatabaseParameters(query, tls);
   if (findDatabaseKind(text) === 'postgresql') {
-    const strict = (tls === undefined ? findModeOfPg(query) : undefined) ?? read;
+    const strict = (tls === undefined ? findStrictPgParameters(query) : undefined) ?? read;
     return { ...readForDriver(url, strict), unused: strict.unused.filter((name) => name !== 'sslnegotiation') };
   }
   // mysql2 interprets `ssl` as JSON options, or as the name of a CA bundle.
@@ -69,12 +69,12 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
 
 /**
  * Builds an address whose `driverUrl` has only the parameters that `readDatabaseParameters` does not handle, plus
- * `kept`.
+ * `retainedName`.
  */
-function readForDriver(url: URL, read: DatabaseParameters, kept?: string): DatabaseAddress {
+function readForDriver(url: URL, read: DatabaseParameters, retainedName?: string): DatabaseAddress {
   const rest = new URL(url);
   for (const name of url.searchParams.keys()) {
-    if (isDatabaseParameter(name) && name !== kept) rest.searchParams.delete(name);
+    if (isDatabaseParameter(name) && name !== retainedName) rest.searchParams.delete(name);
   }
   const { host = '', port, database = '', user = '', password = '' } = parseIntoClientConfig(rest.href);
   const login = { user: read.user ?? user, password: read.password ?? String(password) };
@@ -85,7 +85,7 @@ function readForDriver(url: URL, read: DatabaseParameters, kept?: string): Datab
  * Returns the parameters as `pg` interprets them, where it is stricter than libpq: unless `uselibpqcompat` is true,
  * even `prefer` requires TLS and verifies the certificate.
  */
-function findModeOfPg(query: URLSearchParams): DatabaseParameters | undefined {
+function findStrictPgParameters(query: URLSearchParams): DatabaseParameters | undefined {
   const mode = query.get('sslmode');
   const isLibpq = query.get('uselibpqcompat') === 'true';
   if (mode === null || /^(?:disable|no-verify)/i.test(mode)) return undefined;

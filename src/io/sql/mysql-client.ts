@@ -34,7 +34,7 @@ export async function connectMysql(
   let triesTls = login.optionalTls !== undefined;
   const open = async (socket: Socket): Promise<Connection> => {
     const path = login.driverUrl === undefined ? null : new URL(login.driverUrl).searchParams.get('socketPath');
-    const greeting = await peek(socket.connect(path ? { path } : toPlace(login)));
+    const greeting = await peek(socket.connect(path ? { path } : toHostAndPort(login)));
     if (triesTls) tls = !path && offersTls(greeting) && uncheckedTls;
     const options = toOptions({ ...login, tls });
     // mysql2 passes no server name for an IP address. Node.js then verifies the certificate against `_host`, or else
@@ -87,7 +87,7 @@ async function killTagged(client: Connection, id: number, tag: string): Promise<
   await client.end();
 }
 
-function toPlace({ host, port }: DatabaseLogin): { host: string; port: number } {
+function toHostAndPort({ host, port }: DatabaseLogin): { host: string; port: number } {
   return { host: host || 'localhost', port: port ?? databasePorts.mysql };
 }
 
@@ -116,9 +116,9 @@ function offersTls(greeting: Buffer): boolean {
 function toOptions(login: DatabaseLogin): ConnectionOptions {
   const { host, port, database, user, password, tls, checksName, driverUrl, mayAskForKey } = login;
   const more = withoutUndefined({ port, uri: driverUrl, allowPublicKeyRetrieval: mayAskForKey || undefined });
-  const place = { host, database, user, password, ...more };
-  if (tls === undefined || tls === false) return place;
+  const baseOptions = { host, database, user, password, ...more };
+  if (tls === undefined || tls === false) return baseOptions;
   // mysql2 compares the certificate with `host`.
   const verifyIdentity = checksName && tls.rejectUnauthorized !== false;
-  return { ...place, host: tls.servername ?? host, ssl: { ...tls, verifyIdentity } };
+  return { ...baseOptions, host: tls.servername ?? host, ssl: { ...tls, verifyIdentity } };
 }

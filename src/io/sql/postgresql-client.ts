@@ -69,7 +69,7 @@ export async function connectPostgresql(
  * SQLSTATE codes that do not depend on TLS, so that a fallback is pointless: wrong password, missing database, too many
  * clients, and a server that is starting or stopping.
  */
-const finalStates = /^(?:28P01|3D000|5[37]...)$/;
+const noFallbackStates = /^(?:28P01|3D000|5[37]...)$/;
 
 /**
  * Logs in. As in libpq, `prefer` and `allow` fall back to the other TLS setting if the server is reachable but refuses
@@ -80,9 +80,9 @@ async function logIn(
   sockets: DatabaseSockets,
   login: DatabaseLogin,
 ): Promise<Client> {
-  let hasAnswered = false;
+  let hasConnected = false;
   const attempt = async (tls: DatabaseLogin['tls']): Promise<Client> => {
-    const socket = sockets.nextSocket().once('connect', () => (hasAnswered = true));
+    const socket = sockets.nextSocket().once('connect', () => (hasConnected = true));
     const client = create({ ...toOptions({ ...login, tls }), stream: () => socket });
     // The `error` event can be ignored, because `connect` rejects with the same error.
     await client.on('error', () => undefined).connect();
@@ -94,7 +94,7 @@ async function logIn(
   if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
   return attempt(isTlsFirst && uncheckedTls).catch((first: unknown) => {
-    if (!hasAnswered || finalStates.test(String(readField(first, 'code')))) throw first;
+    if (!hasConnected || noFallbackStates.test(String(readField(first, 'code')))) throw first;
     return attempt(!isTlsFirst && uncheckedTls).catch((second: unknown) => {
       const [secure, plain] = isTlsFirst ? [first, second] : [second, first];
       if (/does not support SSL/.test(errorText(secure)) || errorText(secure) === errorText(plain)) throw plain;
@@ -119,10 +119,10 @@ async function requestCancel(client: Client, socket: Socket): Promise<void> {
 
 function toOptions({ host, port, database, user, password, tls, checksName, driverUrl }: DatabaseLogin): ClientConfig {
   const rest = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
-  const place = { ...rest, host, database, user, password, ...withoutUndefined({ port }) };
-  if (tls === undefined || tls === false) return { ...place, ...withoutUndefined({ ssl: tls }) };
+  const baseOptions = { ...rest, host, database, user, password, ...withoutUndefined({ port }) };
+  if (tls === undefined || tls === false) return { ...baseOptions, ...withoutUndefined({ ssl: tls }) };
   // `pg` replaces `servername` by the host, and some of its versions compare an IP address with `localhost`.
   const check: typeof checkServerIdentity = (name, certificate) =>
     checksName ? checkServerIdentity(tls.servername ?? (host || name), certificate) : undefined;
-  return { ...place, ssl: { ...tls, checkServerIdentity: check } };
+  return { ...baseOptions, ssl: { ...tls, checkServerIdentity: check } };
 }

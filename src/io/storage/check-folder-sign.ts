@@ -3,11 +3,11 @@ import type { Logger } from '../../base/logger.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { packageVersion } from '../../base/version.js';
 import type { Files } from './files.js';
-import { type FolderSign, signFiles, signToText, textToSign } from './machine/folder-sign.js';
+import { type DirectoryManifest, manifestFileNames, encodeManifest, parseManifest } from './machine/folder-sign.js';
 import { readWindow } from './read-window.js';
 
 /** Version of the data directory's layout. The logs in it have their own format versions. */
-export const folderFormat = 1;
+export const directoryFormat = 1;
 
 /** The node that opens the directory. */
 interface Opener {
@@ -15,25 +15,25 @@ interface Opener {
   readonly nodeName?: string;
 }
 
-/** The result of reading one of the `signFiles`: its manifest, or the error. */
-type Reading =
-  | { readonly sign: FolderSign; readonly text: string }
+/** The result of reading one of the `manifestFileNames`: its manifest, or the error. */
+type ManifestFile =
+  | { readonly sign: DirectoryManifest; readonly text: string }
   | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
 
-const [mainFile] = signFiles;
+const [mainFile] = manifestFileNames;
 
 /**
  * Checks the manifest of a data directory. Rejects a directory in a newer format, writes the manifest of a new
  * directory, and repairs a corrupt one. Resolves with true if the directory is new.
  */
-export async function checkFolderSign(files: Files, opener: Opener): Promise<boolean> {
-  const readings = await readAll(files);
-  const own = { format: folderFormat, writtenBy: packageVersion, node: opener.nodeName };
-  const found = [...readings.values()].find(({ sign }) => sign !== undefined)?.sign;
-  const isNew = found === undefined && !readings.has(mainFile);
+export async function checkManifest(files: Files, opener: Opener): Promise<boolean> {
+  const manifestFiles = await readAll(files);
+  const own = { format: directoryFormat, writtenBy: packageVersion, node: opener.nodeName };
+  const found = [...manifestFiles.values()].find(({ sign }) => sign !== undefined)?.sign;
+  const isNew = found === undefined && !manifestFiles.has(mainFile);
   if (isNew) {
-    await write(files, mainFile, signToText(own));
-    readings.set(mainFile, { sign: own, text: signToText(own) });
+    await write(files, mainFile, encodeManifest(own));
+    manifestFiles.set(mainFile, { sign: own, text: encodeManifest(own) });
   }
   // Create `logs` on every start: a power failure during the first start can preserve the manifest but lose this
   // directory.
@@ -42,38 +42,38 @@ export async function checkFolderSign(files: Files, opener: Opener): Promise<boo
   // before syncing it.
   await files.syncFolder('');
   if (found !== undefined) checkFormat(found);
-  const main = readings.get(mainFile);
-  if (main !== undefined && main.sign === undefined) await reportDamage(files, main.cause, found, opener.logger);
-  await renew(files, readings, found ?? own, opener);
+  const main = manifestFiles.get(mainFile);
+  if (main !== undefined && main.sign === undefined) await reportCorruption(files, main.cause, found, opener.logger);
+  await updateManifest(files, manifestFiles, found ?? own, opener);
   return isNew;
 }
 
 /** Updates both manifest files with the name of this node. */
-async function renew(
+async function updateManifest(
   files: Files,
-  readings: ReadonlyMap<string, Reading>,
-  sign: FolderSign,
+  manifestFiles: ReadonlyMap<string, ManifestFile>,
+  manifest: DirectoryManifest,
   opener: Opener,
 ): Promise<void> {
-  const { logger, nodeName: node = sign.node } = opener;
-  if (sign.node !== undefined && node !== sign.node) {
+  const { logger, nodeName: node = manifest.node } = opener;
+  if (manifest.node !== undefined && node !== manifest.node) {
     const text =
       'this data directory was last used under another name: strict data identifies replicas by name, so check whether scalebus status asks for the old names';
-    logger.warn(text, { oldName: sign.node });
+    logger.warn(text, { oldName: manifest.node });
   }
-  const text = signToText({ ...sign, node });
-  const due = signFiles.filter((name) => readings.get(name)?.text !== text);
+  const text = encodeManifest({ ...manifest, node });
+  const outdated = manifestFileNames.filter((name) => manifestFiles.get(name)?.text !== text);
   try {
-    for (const name of due) await write(files, name, text);
-    if (due.length > 0) await files.syncFolder('');
+    for (const name of outdated) await write(files, name, text);
+    if (outdated.length > 0) await files.syncFolder('');
   } catch (cause) {
     // Only warn: a node must be able to start on a full disk, so that it can delete data.
     logger.warn('the data directory could not note the name of this node: give the name at the next start', { cause });
   }
 }
 
-function checkFormat({ format, writtenBy }: FolderSign): void {
-  if (format <= folderFormat) return;
+function checkFormat({ format, writtenBy }: DirectoryManifest): void {
+  if (format <= directoryFormat) return;
   const text = `the data directory has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
   throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
 }
@@ -82,8 +82,13 @@ function checkFormat({ format, writtenBy }: FolderSign): void {
  * Logs that the main manifest is corrupt. Throws unless the backup manifest or the state log proves that the directory
  * is ours, because the file might belong to the user.
  */
-async function reportDamage(files: Files, cause: unknown, copy: FolderSign | undefined, logger: Logger): Promise<void> {
-  if (copy !== undefined) {
+async function reportCorruption(
+  files: Files,
+  cause: unknown,
+  backup: DirectoryManifest | undefined,
+  logger: Logger,
+): Promise<void> {
+  if (backup !== undefined) {
     logger.error(`${mainFile} in the data directory was damaged, and is repaired from its copy: check the disk`, {
       cause,
     });
@@ -97,18 +102,18 @@ async function reportDamage(files: Files, cause: unknown, copy: FolderSign | und
   logger.error(text, { cause });
 }
 
-async function readAll(files: Files): Promise<Map<string, Reading>> {
+async function readAll(files: Files): Promise<Map<string, ManifestFile>> {
   const names = new Set((await files.list('')).map(({ name }) => name));
-  const readings = new Map<string, Reading>();
-  for (const name of signFiles) if (names.has(name)) readings.set(name, await read(files, name));
-  return readings;
+  const manifestFiles = new Map<string, ManifestFile>();
+  for (const name of manifestFileNames) if (names.has(name)) manifestFiles.set(name, await read(files, name));
+  return manifestFiles;
 }
 
-async function read(files: Files, name: string): Promise<Reading> {
+async function read(files: Files, name: string): Promise<ManifestFile> {
   const file = await files.open(name, 'read');
   try {
     const text = bytesToText(await readWindow(file, 0, 4096));
-    return { sign: textToSign(text), text };
+    return { sign: parseManifest(text), text };
   } catch (cause) {
     return { cause };
   } finally {
@@ -121,14 +126,14 @@ async function read(files: Files, name: string): Promise<Reading> {
  * new one.
  */
 async function write(files: Files, name: string, text: string): Promise<void> {
-  const draft = `${name}.new`;
-  await files.remove(draft);
-  const file = await files.open(draft, 'create');
+  const tempName = `${name}.new`;
+  await files.remove(tempName);
+  const file = await files.open(tempName, 'create');
   try {
     await file.write([textToBytes(text)], 0);
     await file.sync();
   } finally {
     await file.close();
   }
-  await files.rename(draft, name);
+  await files.rename(tempName, name);
 }

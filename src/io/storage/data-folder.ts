@@ -1,24 +1,24 @@
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import { createSerializer } from '../../base/time/serializer.js';
-import { signFiles } from './machine/folder-sign.js';
+import { manifestFileNames } from './machine/folder-sign.js';
 import type { Checksum } from './machine/layout.js';
 import { bytesToHex } from './machine/log-id.js';
 import { TargetPool } from './machine/target-pool.js';
 import type { DiskSpace, Files } from './files.js';
 import type { Metrics } from '../metrics/api.js';
 import type { Secrets } from '../../base/secrets.js';
-import { checkFolderSign } from './check-folder-sign.js';
+import { checkManifest } from './check-folder-sign.js';
 import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.js';
-import { LogCheck } from './log-check.js';
+import { LogScrubber } from './log-check.js';
 import { LogStore } from './log-store.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
-import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
+import { type DirectoryPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
 import { SyncGate } from './sync-gate.js';
 
-export interface DataFolderParts {
+export interface DataDirectoryDeps {
   readonly files: Files;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -30,7 +30,7 @@ export interface DataFolderParts {
 }
 
 /** An open data directory. */
-export interface DataFolder {
+export interface DataDirectory {
   readonly logs: LogStore;
   readonly state: LogStateStore;
   /** Describes what was found missing from the state store when it was opened, if anything. */
@@ -40,7 +40,7 @@ export interface DataFolder {
   /** True if no node has opened the directory before. */
   readonly isNew: boolean;
   /** Pauses all writes, for a backup. */
-  readonly pause: () => FolderPause;
+  readonly pause: () => DirectoryPause;
   readonly isLow: () => boolean;
   readonly readHeadroom: () => Promise<DiskHeadroom>;
   readonly readSpeed: () => DiskSpeed;
@@ -52,11 +52,11 @@ export interface DataFolder {
  * Locks and opens a data directory, creating it if needed. Rejects with `in-use`, `incompatible`, `disk-full` or
  * `disk-failed`.
  */
-export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder> {
+export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataDirectory> {
   const files = new SnapshotFiles(parts.files);
-  const { unlock, renewFolder } = await lockFolder(files, parts);
+  const { unlock, renewFolder } = await lockDirectory(files, parts);
   try {
-    const isNew = await checkFolderSign(files, parts);
+    const isNew = await checkManifest(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
     const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
     await disk.poll();
@@ -72,7 +72,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
     const { state, mark, check } = await openState(logs, { ...parts, files }, renewFolder);
     const close = (): Promise<void> => {
       check.stop();
-      return mark.stop().then(() => closeFolder(logs, state, unlock));
+      return mark.stop().then(() => closeDirectory(logs, state, unlock));
     };
     const watched = { readHeadroom: () => disk.readHeadroom(), readSpeed: () => disk.speed };
     return {
@@ -95,32 +95,32 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
 /**
  * Locks the directory. The returned `renewFolder` locks it again and rewrites its manifest if someone has emptied it.
  */
-async function lockFolder(
+async function lockDirectory(
   files: Files,
-  parts: DataFolderParts,
+  parts: DataDirectoryDeps,
 ): Promise<Record<'unlock' | 'renewFolder', () => Promise<void>>> {
-  const inTurn = createSerializer();
+  const serialize = createSerializer();
   let release: (() => Promise<void>) | undefined = await files.lock();
   let isUnlocked = false;
   const renew = async (): Promise<void> => {
-    if (isUnlocked || (await files.list('')).some(({ name }) => name === signFiles[0])) return;
+    if (isUnlocked || (await files.list('')).some(({ name }) => name === manifestFileNames[0])) return;
     await release?.();
     release = undefined;
     release = await files.lock();
-    await checkFolderSign(files, parts);
+    await checkManifest(files, parts);
   };
   const unlock = async (): Promise<void> => {
     isUnlocked = true;
     await release?.();
   };
-  return { unlock: () => inTurn(unlock), renewFolder: () => inTurn(renew) };
+  return { unlock: () => serialize(unlock), renewFolder: () => serialize(renew) };
 }
 
 async function openState(
   logs: LogStore,
-  { files, clock, logger }: DataFolderParts,
-  renewFolder: () => Promise<void>,
-): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogCheck }> {
+  { files, clock, logger }: DataDirectoryDeps,
+  restoreDirectory: () => Promise<void>,
+): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogScrubber }> {
   try {
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
     const reached = await readLengthMark(files);
@@ -130,14 +130,14 @@ async function openState(
       logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
       await mark.mark();
     }
-    const check = new LogCheck({
+    const check = new LogScrubber({
       clock,
       logger,
       log,
       subject: 'the stored state of this node',
       rewrite: () => state.rewrite(),
       isKnown: (gap) => state.hasLost(gap),
-      restoreDirectory: renewFolder,
+      restoreDirectory,
     });
     return { state, mark, check };
   } catch (error) {
@@ -146,7 +146,7 @@ async function openState(
   }
 }
 
-async function closeFolder(logs: LogStore, state: LogStateStore, unlock: () => Promise<void>): Promise<void> {
+async function closeDirectory(logs: LogStore, state: LogStateStore, unlock: () => Promise<void>): Promise<void> {
   // Run every step, even if an earlier one fails.
   const results = [await settled(state.close()), await settled(logs.close()), await settled(unlock())];
   const failed = results.find(({ status }) => status === 'rejected');

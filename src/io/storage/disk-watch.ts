@@ -36,7 +36,7 @@ export interface DiskSpeed {
 export class DiskWatch {
   #slowSyncs = 0;
   /** Bytes that logs have written since `noteWrite` last triggered a poll. */
-  #unseenBytes = 0;
+  #bytesSincePoll = 0;
   readonly #lastSyncsMs: number[] = [];
   readonly #files: Files;
   readonly #logger: Logger;
@@ -66,7 +66,7 @@ export class DiskWatch {
   }
 
   get speed(): DiskSpeed {
-    return { slowSyncs: this.#slowSyncs, syncMs: this.#lastSyncsMs.reduce((sum, ms) => sum + ms, 0) / syncsJudged };
+    return { slowSyncs: this.#slowSyncs, syncMs: this.#lastSyncsMs.reduce((sum, ms) => sum + ms, 0) / syncWindowSize };
   }
 
   fullError(): ClusterError {
@@ -79,16 +79,17 @@ export class DiskWatch {
    * reserve between two periodic polls, and not even a change that frees space could be stored.
    */
   noteWrite(bytes: number): void {
-    this.#unseenBytes += bytes;
-    if (this.#unseenBytes < mebibyte / 4 || this.#unseenBytes < spaceOf(this.#space).untilFullBytes / 2) return;
-    this.#unseenBytes = 0;
+    this.#bytesSincePoll += bytes;
+    if (this.#bytesSincePoll < mebibyte / 4 || this.#bytesSincePoll < headroomOf(this.#space).untilFullBytes / 2)
+      return;
+    this.#bytesSincePoll = 0;
     this.poll().catch((cause: unknown) => this.#logger.debug('the space of the disk is not known', { cause }));
   }
 
   noteSync(durationMs: number): void {
     const last = this.#lastSyncsMs;
-    if (last.push(durationMs) > syncsJudged) last.shift();
-    if (isSlow(durationMs) && 2 * last.filter(isSlow).length > syncsJudged) this.#slowSyncs += 1;
+    if (last.push(durationMs) > syncWindowSize) last.shift();
+    if (isSlow(durationMs) && 2 * last.filter(isSlow).length > syncWindowSize) this.#slowSyncs += 1;
   }
 
   /** Polls the free space and updates the level. If that fails, the level is unchanged. */
@@ -105,7 +106,7 @@ export class DiskWatch {
   /** Polls the free space, and returns the current headroom. */
   async readHeadroom(): Promise<DiskHeadroom> {
     await this.poll();
-    return spaceOf(this.#space);
+    return headroomOf(this.#space);
   }
 }
 
@@ -121,7 +122,7 @@ export function spaceForFiles({ untilShortBytes, untilFullBytes }: DiskHeadroom)
  * Computes the headroom. Each threshold is a percentage capped at a fixed size, because 2 % of a 4 TB disk is no
  * shortage.
  */
-export function spaceOf({ freeBytes, totalBytes }: DiskSpace): DiskHeadroom {
+export function headroomOf({ freeBytes, totalBytes }: DiskSpace): DiskHeadroom {
   return {
     untilShortBytes: freeBytes - Math.min(totalBytes * 0.05, 1024 * mebibyte),
     untilFullBytes: freeBytes - Math.min(totalBytes * 0.02, 256 * mebibyte),
@@ -133,7 +134,7 @@ function isSlow(syncMs: number): boolean {
 }
 
 function levelOf(space: DiskSpace): DiskLevel {
-  const { untilShortBytes, untilFullBytes } = spaceOf(space);
+  const { untilShortBytes, untilFullBytes } = headroomOf(space);
   if (untilFullBytes < 0) return 'full';
   if (untilShortBytes < 0) return 'short';
   return space.freeBytes < Math.min(space.totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
@@ -141,5 +142,5 @@ function levelOf(space: DiskSpace): DiskLevel {
 
 /** Duration from which a sync is slow: several times that of a healthy spinning disk. */
 const slowSyncMs = 100;
-const syncsJudged = 16;
+const syncWindowSize = 16;
 const mebibyte = 0x10_0000;

@@ -13,7 +13,7 @@ export interface Files {
    */
   lock(): Promise<() => Promise<void>>;
   /** Lists the entries of a directory, in any order. The list is empty if the directory does not exist. */
-  list(folder: string): Promise<readonly FileEntry[]>;
+  list(directory: string): Promise<readonly FileEntry[]>;
   /** Opens a file. `create` creates a new, writable file, and rejects if the file exists. */
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile>;
   /** Creates a directory and its parents. An existing directory is not an error. */

@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logger.js';
 import type { FileEntry, Files } from './files.js';
 
 /** The directory of the log, and the means to access it. */
-export interface NotePlace {
+export interface StartMarkerDeps {
   readonly folder: string;
   readonly files: Files;
   readonly logger: Logger;
@@ -12,7 +12,7 @@ export interface NotePlace {
  * Whether a file name is that of a start marker. The name ends in `.new` like a temporary file, so a release that does
  * not maintain the marker deletes it. Otherwise that release's retention would later be mistaken for data loss.
  */
-export function isFirstNote(name: string): boolean {
+export function isStartMarker(name: string): boolean {
   return /^\d{16}\.first\.new$/.test(name);
 }
 
@@ -21,28 +21,28 @@ export function isFirstNote(name: string): boolean {
  * advanced before the log deletes a segment, so that opening the log can distinguish retention from an external
  * deletion.
  */
-export class FirstNote {
-  readonly #place: NotePlace;
+export class StartMarker {
+  readonly #deps: StartMarkerDeps;
   /** Sequences of the marker files on disk, in ascending order. A power failure can leave more than one. */
-  #noted: readonly number[];
+  #marked: readonly number[];
 
-  constructor(place: NotePlace, entries: readonly FileEntry[]) {
-    this.#place = place;
-    this.#noted = entries
-      .filter(({ name }) => isFirstNote(name))
+  constructor(deps: StartMarkerDeps, entries: readonly FileEntry[]) {
+    this.#deps = deps;
+    this.#marked = entries
+      .filter(({ name }) => isStartMarker(name))
       .map(({ name }) => Number.parseInt(name, 10))
       .toSorted((one, other) => one - other);
   }
 
   /** The marked sequence. `undefined` for a log that has never had two segments, or that an earlier release wrote. */
   get first(): number | undefined {
-    return this.#noted.at(-1);
+    return this.#marked.at(-1);
   }
 
   /** Moves the marker, or deletes it if `first` is `undefined`. Calls must not overlap. Never rejects. */
   async move(first: number | undefined): Promise<void> {
-    if (first === this.first && this.#noted.length <= 1) return;
-    const { folder, logger } = this.#place;
+    if (first === this.first && this.#marked.length <= 1) return;
+    const { folder, logger } = this.#deps;
     try {
       await this.#move(first);
     } catch (cause) {
@@ -55,11 +55,11 @@ export class FirstNote {
   }
 
   async #move(first: number | undefined): Promise<void> {
-    const { files, folder } = this.#place;
+    const { files, folder } = this.#deps;
     const { first: old } = this;
-    const others = this.#noted.filter((one) => one !== first);
+    const others = this.#marked.filter((one) => one !== first);
     if (first !== undefined && first !== old) {
-      this.#noted = [...others, first];
+      this.#marked = [...others, first];
       if (old === undefined) {
         // Sync first: the marker must not survive a power failure unless the segment that it names does.
         await files.syncFolder(folder);
@@ -68,10 +68,10 @@ export class FirstNote {
     }
     for (const other of others) await files.remove(this.#pathOf(other));
     await files.syncFolder(folder);
-    this.#noted = first === undefined ? [] : [first];
+    this.#marked = first === undefined ? [] : [first];
   }
 
   #pathOf(first: number): string {
-    return `${this.#place.folder}/${String(first).padStart(16, '0')}.first.new`;
+    return `${this.#deps.folder}/${String(first).padStart(16, '0')}.first.new`;
   }
 }

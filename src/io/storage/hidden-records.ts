@@ -2,11 +2,11 @@
 import type { Log, LogReader } from './log.js';
 
 /** Sequence of the oldest record that a log retains. The records from there to `first` are hidden. */
-export function keptFromOf(log: Log): number {
+export function firstRetainedOf(log: Log): number {
   return log.keptFrom ?? log.first;
 }
 
 /** Like `Log.read`, but includes the hidden records. */
-export function readKept(log: Log, from: number): LogReader {
+export function readRetained(log: Log, from: number): LogReader {
   return log.readKept?.(from) ?? log.read(from);
 }

@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { GapBatch, Log } from './log.js';
 
-export interface LogCheckParts {
+export interface LogScrubberDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
@@ -20,7 +20,7 @@ export interface LogCheckParts {
 /**
  * Interval between scrubs. It also delays the first one, because a node that has just started has read the whole log.
  */
-const restMs = 3_600_000;
+const scrubIntervalMs = 3_600_000;
 const retryMs = 60_000;
 const missingRetryMs = 5000;
 /** Delay between steps. Together with `stepBytes`, it limits reading to 1 MiB per second. */
@@ -31,21 +31,21 @@ const stepBytes = 256 * 1024;
  * Scrubs a log in the background, so that corruption is found while the content is still in memory and the log can be
  * rewritten. Otherwise the log would be read only at the next start. Missing files trigger an immediate repair.
  */
-export class LogCheck {
-  readonly #parts: LogCheckParts;
+export class LogScrubber {
+  readonly #deps: LogScrubberDeps;
   /** The range of sequences that the current scrub has yet to read. */
-  #left: { first: number; readonly next: number } | undefined;
+  #remaining: { first: number; readonly next: number } | undefined;
   /** True from finding corruption until a repair has succeeded. */
-  #isDamaged = false;
+  #isCorrupt = false;
   /** How often missing files were detected, and how many of those detections have been repaired. */
   readonly #missing = { found: 0, repaired: 0 };
   #isStepping = false;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(parts: LogCheckParts) {
-    this.#parts = parts;
-    this.#stepLater(restMs);
-    parts.log.listenMissing?.(() => {
+  constructor(deps: LogScrubberDeps) {
+    this.#deps = deps;
+    this.#stepLater(scrubIntervalMs);
+    deps.log.listenMissing?.(() => {
       this.#missing.found += 1;
       if (this.#isStepping || this.#cancelTimer === undefined) return;
       this.#cancelTimer();
@@ -60,7 +60,7 @@ export class LogCheck {
   }
 
   #stepLater(waitMs: number): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#cancelTimer = (clock.background ?? clock).setTimer(after(clock.now(), waitMs), () => void this.#stepNow());
   }
 
@@ -74,20 +74,20 @@ export class LogCheck {
 
   /** Reads one step, and repairs the log if needed. Resolves with the delay until the next step. Never rejects. */
   async #step(): Promise<number> {
-    const { log, subject, logger } = this.#parts;
+    const { log, subject, logger } = this.#deps;
     try {
-      const left = (this.#left ??= { first: log.first, next: log.end });
+      const remaining = (this.#remaining ??= { first: log.first, next: log.end });
       const { found, repaired } = this.#missing;
-      if (repaired < found) await this.#parts.restoreDirectory?.();
-      this.#isDamaged ||= repaired < found || (await this.#findDamage(left));
-      if (this.#isDamaged) {
-        await this.#parts.rewrite();
+      if (repaired < found) await this.#deps.restoreDirectory?.();
+      this.#isCorrupt ||= repaired < found || (await this.#scanForCorruption(remaining));
+      if (this.#isCorrupt) {
+        await this.#deps.rewrite();
         this.#missing.repaired = found;
         logger.warn(`${subject} was damaged, and is written again from memory: check the disk`);
-      } else if (left.first < left.next) return stepMs;
-      this.#isDamaged = false;
-      this.#left = undefined;
-      return restMs;
+      } else if (remaining.first < remaining.next) return stepMs;
+      this.#isCorrupt = false;
+      this.#remaining = undefined;
+      return scrubIntervalMs;
     } catch (cause) {
       const level = this.#cancelTimer === undefined ? 'debug' : 'error';
       logger[level](`${subject} could not be checked or repaired: check the disk`, { cause });
@@ -95,13 +95,13 @@ export class LogCheck {
     }
   }
 
-  async #findDamage(left: { first: number; readonly next: number }): Promise<boolean> {
-    const { log, isKnown } = this.#parts;
-    if (left.first >= left.next) return false;
-    const reader = log.read(left.first);
+  async #scanForCorruption(remaining: { first: number; readonly next: number }): Promise<boolean> {
+    const { log, isKnown } = this.#deps;
+    if (remaining.first >= remaining.next) return false;
+    const reader = log.read(remaining.first);
     try {
       const batches = await reader.next(stepBytes);
-      left.first = reader.position;
+      remaining.first = reader.position;
       return batches.some((batch) => batch.kind === 'gap' && batch.reason === 'damaged' && isKnown?.(batch) !== true);
     } catch (error) {
       // An unreadable block counts as corruption.

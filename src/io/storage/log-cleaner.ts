@@ -1,4 +1,4 @@
-import type { RecordChoice } from './machine/remove-records.js';
+import type { RecordFilter } from './machine/remove-records.js';
 import { SegmentRewriter } from './machine/segment-rewriter.js';
 import type { OpenFile } from './files.js';
 import type { CleanedRecords } from './log.js';
@@ -45,7 +45,7 @@ export class LogCleaner {
    * Compacts the segment that contains `from`, together with small segments after it. Only records before `limit` may
    * be removed. Resolves with `undefined` if there is no complete segment.
    */
-  async clean(from: number, limit: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+  async clean(from: number, limit: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     const { segments } = this.#log;
     const first = segments.all.find((segment) => segments.limitOf(segment) > from);
     if (first === undefined || !this.#isComplete(first, limit)) return undefined;
@@ -110,8 +110,8 @@ export class LogCleaner {
         }
         if (this.#host.isClosing()) return undefined;
         const next = segments.find(end);
-        const isHeadroom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
-        if (reader.position < end || !isHeadroom || !this.#isComplete(next, limit)) continue;
+        const hasRoom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
+        if (reader.position < end || !hasRoom || !this.#isComplete(next, limit)) continue;
         old.push(next);
         end = segments.limitOf(next);
       }

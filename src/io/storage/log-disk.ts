@@ -1,6 +1,6 @@
 import { ClusterError } from '../../base/errors.js';
 import type { OpenFile } from './files.js';
-import type { DiskFault, WriterEffects } from './machine/log-writer.js';
+import type { DiskErrorCode, WriterEffects } from './machine/log-writer.js';
 import type { WriterSegment } from './machine/writer-segment.js';
 import { isAbsent } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
@@ -11,11 +11,11 @@ export interface LogDiskEvents {
   /** Checks for deleted or replaced segment files. Never rejects. */
   checkFiles(): Promise<void>;
   wrote(): void;
-  writeFailed(fault: DiskFault): void;
+  writeFailed(error: DiskErrorCode): void;
   synced(): void;
-  syncFailed(fault: DiskFault): void;
+  syncFailed(error: DiskErrorCode): void;
   advanced(): void;
-  dropped(from: number, fault: DiskFault, cause: unknown): void;
+  dropped(from: number, error: DiskErrorCode, cause: unknown): void;
   durabilityLost(from: number, cause: unknown): void;
 }
 
@@ -24,12 +24,12 @@ export class LogDisk implements WriterEffects {
   readonly #log: LogContext;
   readonly #events: LogDiskEvents;
   /** New segments whose directory entries have not been synced yet. */
-  readonly #unnamed = new Set<WriterSegment>();
+  readonly #unsyncedNames = new Set<WriterSegment>();
   /**
    * A segment that `isRemoved` wrongly reported as deleted. It is not checked again: some file systems report that for
    * every file, and listing the directory on each sync would be slow.
    */
-  #misjudged: WriterSegment | undefined;
+  #falselyRemoved: WriterSegment | undefined;
   /** The last I/O error, which is passed on as the cause when records are dropped or may be lost. */
   #cause: unknown;
 
@@ -48,7 +48,7 @@ export class LogDisk implements WriterEffects {
   }
 
   release(segment: WriterSegment): void {
-    this.#unnamed.delete(segment);
+    this.#unsyncedNames.delete(segment);
     // The segment is no longer written, so a failure to close it is only logged.
     const { segments } = this.#log;
     const closed = segments
@@ -62,8 +62,8 @@ export class LogDisk implements WriterEffects {
     this.#events.advanced();
   }
 
-  dropped(from: number, fault: DiskFault): void {
-    this.#events.dropped(from, fault, this.#cause);
+  dropped(from: number, error: DiskErrorCode): void {
+    this.#events.dropped(from, error, this.#cause);
   }
 
   durabilityLost(from: number, next: number): void {
@@ -84,12 +84,12 @@ export class LogDisk implements WriterEffects {
       await file.write(parts, at);
     } catch (cause) {
       if (isAbsent(cause)) await this.#events.checkFiles();
-      this.#events.writeFailed(this.#toFault('writing to a log failed', cause));
+      this.#events.writeFailed(this.#recordError('writing to a log failed', cause));
       return;
     }
     this.#log.shared.metrics.writtenBytes.add(bytes - at);
     if (at === 0) {
-      this.#unnamed.add(segment);
+      this.#unsyncedNames.add(segment);
       const { name, first, life, seed } = segment;
       this.#log.segments.add({ name, first, life, bytes }, seed, true);
     }
@@ -100,23 +100,23 @@ export class LogDisk implements WriterEffects {
 
   async #sync(segment: WriterSegment): Promise<void> {
     const { segments, shared, options } = this.#log;
-    const place = shared.gate.enter(options.priority);
-    if (place !== undefined) await place;
+    const admission = shared.gate.enter(options.priority);
+    if (admission !== undefined) await admission;
     try {
       const file = await segments.writable(segment.name);
       // If `isRemoved` fails, fall back to checking the directory listing.
-      const seemsRemoved = segment === this.#misjudged ? undefined : file.isRemoved().catch(() => true);
+      const seemsRemoved = segment === this.#falselyRemoved ? undefined : file.isRemoved().catch(() => true);
       await this.#syncTimed(file);
       if (await seemsRemoved) await this.#checkName(segment);
-      if (this.#unnamed.has(segment)) await this.#syncName(segment);
+      if (this.#unsyncedNames.has(segment)) await this.#syncName(segment);
     } catch (cause) {
       shared.gate.leave();
-      this.#events.syncFailed(this.#toFault('syncing a log failed', cause));
+      this.#events.syncFailed(this.#recordError('syncing a log failed', cause));
       return;
     }
     shared.gate.leave();
     shared.metrics.syncs.add();
-    if (this.#unnamed.delete(segment)) segments.removeReplaced();
+    if (this.#unsyncedNames.delete(segment)) segments.removeReplaced();
     this.#events.synced();
   }
 
@@ -153,17 +153,17 @@ export class LogDisk implements WriterEffects {
     if (this.#log.segments.all.some((one) => one.name === name && one.isMissing)) {
       throw new ClusterError('disk-failed', `the file ${name} was deleted or replaced`);
     }
-    this.#misjudged = segment;
+    this.#falselyRemoved = segment;
   }
 
-  #toFault(text: string, cause: unknown): DiskFault {
+  #recordError(message: string, cause: unknown): DiskErrorCode {
     this.#cause = cause;
     this.#log.shared.metrics.diskErrors.add();
-    this.#report(text, cause);
+    this.#report(message, cause);
     return cause instanceof ClusterError && cause.code === 'disk-full' ? 'disk-full' : 'disk-failed';
   }
 
-  #report(text: string, cause: unknown): void {
-    this.#log.shared.logger.error(text, { log: this.#log.name, cause });
+  #report(message: string, cause: unknown): void {
+    this.#log.shared.logger.error(message, { log: this.#log.name, cause });
   }
 }

@@ -3,7 +3,7 @@ import { WriterSegment } from './machine/writer-segment.js';
 import type { LogContext } from './storage-context.js';
 
 /** The state of a log with no write in progress. `life` is its generation. */
-export interface RestingLog {
+export interface IdleLog {
   readonly id: string;
   readonly first: number;
   readonly next: number;
@@ -17,10 +17,10 @@ export interface RestingLog {
  * Truncates the log by starting a new segment at `next`, which supersedes the older segments from there on. Their
  * content is not modified, so after a power failure either the new segment exists or the log is unchanged.
  */
-export async function cutLog(log: RestingLog, next: number, { segments, shared }: LogContext): Promise<WriterSegment> {
-  const life = log.life + 1;
+export async function cutLog(log: IdleLog, next: number, { segments, shared }: LogContext): Promise<WriterSegment> {
+  const generation = log.life + 1;
   const createdMs = Math.max(log.timeMs, shared.clock.wallMs());
-  const segment = WriterSegment.create({ id: log.id, first: next, life, createdMs }, shared.checksum);
+  const segment = WriterSegment.create({ id: log.id, first: next, life: generation, createdMs }, shared.checksum);
   const header = segment.takeHeader();
   await shared.gate.run('high', async () => {
     const file = await segments.create(segment.name, true);
@@ -30,7 +30,7 @@ export async function cutLog(log: RestingLog, next: number, { segments, shared }
     await segments.syncNames();
   });
   if (log.segment !== undefined) await segments.close(log.segment.name);
-  segments.add({ name: segment.name, first: next, life, bytes: header.length }, segment.seed);
+  segments.add({ name: segment.name, first: next, life: generation, bytes: header.length }, segment.seed);
   segments.removeReplaced();
   return segment;
 }
@@ -40,7 +40,7 @@ export async function cutLog(log: RestingLog, next: number, { segments, shared }
  * The mark itself is not synced: if it is lost, the last segment is scanned. Records may be appended after it
  * meanwhile.
  */
-export async function markEnd(log: RestingLog, { segments, shared }: LogContext): Promise<void> {
+export async function markEnd(log: IdleLog, { segments, shared }: LogContext): Promise<void> {
   const { segment } = log;
   if (segment === undefined || segment.isNew || segment.isMarked) return;
   const at = segment.takeMark(closingBytes);

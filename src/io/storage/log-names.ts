@@ -6,34 +6,34 @@ import { bytesToText, isWellFormed, textToBytes } from '../../base/text.js';
  * case-insensitive one. Every byte except lower-case letters, digits, `.`, `_` and `-` is percent-encoded, and so is a
  * leading dot.
  */
-export function logFolderName(name: string): string {
-  const folder = Array.from(textToBytes(name), (byte, index) => {
+export function logDirectoryName(name: string): string {
+  const directory = Array.from(textToBytes(name), (byte, index) => {
     const isPlain = plainBytes.has(byte) && !(index === 0 && byte === dot);
     return isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, '0')}`;
   }).join('');
-  if (folder === '' || folder.length > nameLengthMax || !isWellFormed(name)) {
+  if (directory === '' || directory.length > nameLengthMax || !isWellFormed(name)) {
     throw new ClusterError(
       'invalid-options',
       `a log's name has 1 to ${nameLengthMax} characters, not '${name.slice(0, 60)}'`,
     );
   }
-  return folder;
+  return directory;
 }
 
 /** Decodes a directory name to its log name. Returns `undefined` if it is not a valid encoding. */
-export function logNameOf(folder: string): string | undefined {
-  if (!/^(?:[a-z0-9._-]|%[0-9a-f]{2})+$/.test(folder)) return undefined;
+export function logNameOf(directory: string): string | undefined {
+  if (!/^(?:[a-z0-9._-]|%[0-9a-f]{2})+$/.test(directory)) return undefined;
   const bytes: number[] = [];
-  for (let index = 0; index < folder.length; index += 1) {
-    if (folder[index] !== '%') {
-      bytes.push(folder.charCodeAt(index));
+  for (let index = 0; index < directory.length; index += 1) {
+    if (directory[index] !== '%') {
+      bytes.push(directory.charCodeAt(index));
       continue;
     }
-    bytes.push(Number.parseInt(folder.slice(index + 1, index + 3), 16));
+    bytes.push(Number.parseInt(directory.slice(index + 1, index + 3), 16));
     index += 2;
   }
   const name = bytesToText(Uint8Array.from(bytes));
-  return name.includes('\u{fffd}') || logFolderName(name) !== folder ? undefined : name;
+  return name.includes('\u{fffd}') || logDirectoryName(name) !== directory ? undefined : name;
 }
 
 const nameLengthMax = 200;

@@ -31,7 +31,7 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   const options = { ...defaults, ...withoutUndefined(given) };
   checkWord('durability', options.durability, durabilities);
   checkInteger('syncIntervalMs', options.syncIntervalMs, 10, 600_000);
-  checkWord('damage', options.damage, damages);
+  checkWord('damage', options.damage, corruptionPolicies);
   checkWord('priority', options.priority, priorities);
   checkRetention(options.retention);
   const { fileBytes = segmentBytesOf(options.retention), onDropped, mayDrop } = given;
@@ -86,7 +86,7 @@ const optionNames = new Set([
 ]);
 const retentionNames = new Set(['ageMs', 'bytes', 'records', 'bytesMax', 'whenFull']);
 const durabilities = new Set(['written', 'interval', 'synced']);
-const damages = new Set(['skip', 'cut', 'refuse']);
+const corruptionPolicies = new Set(['skip', 'cut', 'refuse']);
 const priorities = new Set(['high', 'normal']);
 const policies = new Set(['drop-oldest', 'refuse']);
 

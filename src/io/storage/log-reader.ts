@@ -5,7 +5,7 @@ import { SegmentWalk } from './machine/segment-walk.js';
 import type { OpenFile } from './files.js';
 import type { GapBatch, LogBatch, LogReader } from './log.js';
 import { readWindow } from './read-window.js';
-import { indexOf, type Segment, type SegmentFiles } from './segment-files.js';
+import { seekIndexOf, type Segment, type SegmentFiles } from './segment-files.js';
 
 /** The view of a log that its readers use. */
 export interface ReadableLog {
@@ -19,7 +19,7 @@ export interface ReadableLog {
 }
 
 /** The segment that is being read, with its open file and the position in it. */
-interface Place {
+interface OpenSegment {
   readonly segment: Segment;
   readonly file: OpenFile;
   readonly walk: SegmentWalk;
@@ -33,7 +33,7 @@ export class SegmentLogReader implements LogReader {
   readonly #log: ReadableLog;
   readonly #findFirst: () => number;
   #position: number;
-  #place: Place | undefined;
+  #current: OpenSegment | undefined;
   #isReading = false;
   #isClosed = false;
   /**
@@ -60,7 +60,7 @@ export class SegmentLogReader implements LogReader {
       return await this.#next(maxBytes);
     } finally {
       this.#isReading = false;
-      if (this.#isClosed) await this.#leave();
+      if (this.#isClosed) await this.#closeSegment();
     }
   }
 
@@ -71,14 +71,14 @@ export class SegmentLogReader implements LogReader {
   rewind(next: number): void {
     if (this.#position <= next) return;
     this.#position = next;
-    if (!this.#isReading) void this.#leave();
+    if (!this.#isReading) void this.#closeSegment();
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#log.forget(this);
-    if (!this.#isReading) void this.#leave();
+    if (!this.#isReading) void this.#closeSegment();
   }
 
   async #next(maxBytes: number): Promise<readonly LogBatch[]> {
@@ -97,27 +97,27 @@ export class SegmentLogReader implements LogReader {
   }
 
   async #read(maxBytes: number): Promise<readonly LogBatch[]> {
-    const place = this.#place ?? (await this.#open());
-    if (place === undefined) return [];
-    const { walk, segment, file } = place;
+    const current = this.#current ?? (await this.#open());
+    if (current === undefined) return [];
+    const { walk, segment, file } = current;
     const limit = Math.min(this.#log.files.limitOf(segment), this.#log.end);
     walk.extend(limit);
-    let wantedBytes = Math.min(maxBytes, segment.bytes - walk.at);
+    let requestedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     for (;;) {
       const base = walk.at;
       // Also read the header after a large batch, so that the next read knows its length and does not start with too
       // small a window.
       const withHeaderBytes = Math.min(walk.neededBytes + batchHeaderBytes, segment.bytes - base);
-      const lengthBytes = Math.max(wantedBytes, walk.neededBytes, withHeaderBytes);
+      const lengthBytes = Math.max(requestedBytes, walk.neededBytes, withHeaderBytes);
       const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
       const bytes = recent ?? (await readWindow(file, base, lengthBytes));
       this.#isFollowing = true;
       const batches: LogBatch[] = [];
-      const isEnd = this.#collect(place, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
-      if (isEnd) await this.#finish(place, limit, batches);
+      const isEnd = this.#collect(current, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
+      if (isEnd) await this.#finish(current, limit, batches);
       if (isEnd || batches.length > 0) return batches;
       // The window held no complete batch, or only corrupt bytes, so read again.
-      wantedBytes = Math.min(maxBytes, segment.bytes - walk.at);
+      requestedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     }
   }
 
@@ -126,12 +126,12 @@ export class SegmentLogReader implements LogReader {
    * the segment.
    */
   #collect(
-    { walk, segment }: Place,
+    { walk, segment }: OpenSegment,
     window: { readonly bytes: Uint8Array; readonly base: number; readonly isEnd: boolean },
     limit: number,
     batches: LogBatch[],
   ): boolean {
-    const index = indexOf(segment);
+    const index = seekIndexOf(segment);
     for (;;) {
       const step = walk.step(window);
       if (step === 'end') return true;
@@ -154,17 +154,17 @@ export class SegmentLogReader implements LogReader {
    * Handles the end of a walk. At the end of the log, the segment stays open. Otherwise it is closed, and an unreadable
    * rest is reported as a gap.
    */
-  async #finish({ walk, segment }: Place, limit: number, batches: LogBatch[]): Promise<void> {
+  async #finish({ walk, segment }: OpenSegment, limit: number, batches: LogBatch[]): Promise<void> {
     if (walk.expected < limit) batches.push(this.#gapTo(limit, 'damaged'));
     else if (this.#position < this.#log.files.limitOf(segment)) return;
-    await this.#leave();
+    await this.#closeSegment();
   }
 
   /**
    * Opens the segment that contains the position. Returns `undefined` if it was deleted or replaced meanwhile, so that
    * the caller retries.
    */
-  async #open(): Promise<Place | undefined> {
+  async #open(): Promise<OpenSegment | undefined> {
     const { files, checksum, end } = this.#log;
     const segment = must(files.find(this.#position), 'a segment with the record');
     try {
@@ -173,8 +173,8 @@ export class SegmentLogReader implements LogReader {
       const file = await files.openForReading(segment);
       if (files.has(segment)) {
         const from = await this.#seek(segment, file, seed);
-        this.#place = { segment, file, walk: new SegmentWalk({ ...from, seed, life: 0, limit: end }, checksum) };
-        return this.#place;
+        this.#current = { segment, file, walk: new SegmentWalk({ ...from, seed, life: 0, limit: end }, checksum) };
+        return this.#current;
       }
       await file.close();
     } catch (error) {
@@ -192,7 +192,7 @@ export class SegmentLogReader implements LogReader {
     file: OpenFile,
     seed: number,
   ): Promise<{ readonly at: number; readonly first: number }> {
-    const index = indexOf(segment);
+    const index = seekIndexOf(segment);
     const known = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
     let from = { at: known.at, first: known.sequence };
     const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
@@ -215,10 +215,10 @@ export class SegmentLogReader implements LogReader {
     return from;
   }
 
-  async #leave(): Promise<void> {
-    const place = this.#place;
-    this.#place = undefined;
-    await place?.file.close();
+  async #closeSegment(): Promise<void> {
+    const current = this.#current;
+    this.#current = undefined;
+    await current?.file.close();
   }
 
   #gapTo(next: number, reason: GapBatch['reason']): GapBatch {

@@ -1,7 +1,7 @@
 import { after, type CancelTimer } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { LogLoss, LogOptions, Logs } from './log.js';
-import { logFolderName, logNameOf } from './log-names.js';
+import { logDirectoryName, logNameOf } from './log-names.js';
 import { resolveLogOptions, type ResolvedLogOptions } from './log-options.js';
 import { type OpenedLog, openLog } from './open-log.js';
 import { rewriteEnd } from './rewrite-end.js';
@@ -13,27 +13,30 @@ export class LogStore implements Logs {
   readonly #context: StorageContext;
   /** Open logs by name. The value is `undefined` while a log is being opened or removed. */
   readonly #logs = new Map<string, SegmentLog | undefined>();
-  #cancelLook: CancelTimer | undefined;
+  #cancelMaintenance: CancelTimer | undefined;
   #isClosed = false;
   /** Round-robin position of the check for missing files. */
-  #turn = 0;
+  #checkCursor = 0;
   #isChecking = false;
   #hasFoundMissing = false;
 
   constructor(context: StorageContext) {
     this.#context = context;
-    this.#lookLater();
+    this.#scheduleMaintenance();
   }
 
   async open(name: string, given: LogOptions = {}): Promise<SegmentLog> {
     const options = resolveLogOptions(given);
-    const folder = `logs/${logFolderName(name)}`;
+    const directory = `logs/${logDirectoryName(name)}`;
     this.#claim(name);
     try {
       const { files, logger, checksum } = this.#context;
-      const found = this.#mendTime(await openLog({ name, folder, files, logger, checksum }, options.damage), options);
+      const found = this.#correctTime(
+        await openLog({ name, folder: directory, files, logger, checksum }, options.damage),
+        options,
+      );
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
-      const opened = isAtRest(found) ? found : await this.#makeSafe(name, found, options);
+      const opened = isClean(found) ? found : await this.#recoverTail(name, found, options);
       // Only `skip` logs need a start marker. The others know from their snapshots where they must begin.
       if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
@@ -50,20 +53,20 @@ export class LogStore implements Logs {
 
   async list(): Promise<readonly string[]> {
     const names: string[] = [];
-    for (const { name: folder } of await this.#context.files.list('logs')) {
-      const name = logNameOf(folder);
+    for (const { name: directory } of await this.#context.files.list('logs')) {
+      const name = logNameOf(directory);
       if (name !== undefined && !name.startsWith('$')) names.push(name);
     }
     return names.toSorted();
   }
 
   async remove(name: string): Promise<void> {
-    const folder = `logs/${logFolderName(name)}`;
+    const directory = `logs/${logDirectoryName(name)}`;
     this.#claim(name);
     try {
       const { files } = this.#context;
-      for (const { name: file } of await files.list(folder)) await files.remove(`${folder}/${file}`);
-      await files.remove(folder);
+      for (const { name: file } of await files.list(directory)) await files.remove(`${directory}/${file}`);
+      await files.remove(directory);
       await files.syncFolder('logs');
     } finally {
       this.#logs.delete(name);
@@ -73,7 +76,7 @@ export class LogStore implements Logs {
   /** Closes every log. Rejects with the first error, after all were closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelLook?.();
+    this.#cancelMaintenance?.();
     const results = await Promise.allSettled([...this.#logs.values()].map(async (log) => log?.close()));
     const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) throw failed.reason;
@@ -90,15 +93,19 @@ export class LogStore implements Logs {
    * records. They can now be read and forwarded, so they must not be lost, and records that were cut off must not
    * reappear.
    */
-  async #makeSafe(name: string, opened: OpenedLog, { priority, durability }: ResolvedLogOptions): Promise<OpenedLog> {
+  async #recoverTail(
+    name: string,
+    opened: OpenedLog,
+    { priority, durability }: ResolvedLogOptions,
+  ): Promise<OpenedLog> {
     const { gate, checksum, newId, logger } = this.#context;
     const sync = (work: () => Promise<void>): Promise<void> => gate.run(priority, work);
-    const isPromised = durability === 'synced';
-    if (!isPromised) await syncEnd(opened, sync);
+    const requiresSync = durability === 'synced';
+    if (!requiresSync) await syncEnd(opened, sync);
     // Start a new segment even if there is nothing to copy: after a failed sync, the last generation may exist only in
     // the page cache, and it must never be reused. `synced` is clamped, because the remaining batches may refer to a
     // sync in a segment that has been deleted.
-    const from = isPromised ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
+    const from = requiresSync ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
     } catch (cause) {
@@ -116,7 +123,7 @@ export class LogStore implements Logs {
    * arrival, a time that a crash may have lost. They may have arrived just now, but not in the future. If the clock is
    * behind a time that this node stored itself, the clock is wrong and the stored times are used.
    */
-  #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
+  #correctTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
     const { hasOrigins = false, ownMs = 0 } = found;
     if (!hasOrigins) return found;
@@ -129,16 +136,19 @@ export class LogStore implements Logs {
     this.#context.logger.info('the end of a log was incomplete and was cut off', { log: name, ...loss });
   }
 
-  #lookLater(): void {
+  #scheduleMaintenance(): void {
     const { clock } = this.#context;
-    this.#cancelLook = clock.setTimer(after(clock.now(), lookPeriodMs), () => void this.#look());
+    this.#cancelMaintenance = clock.setTimer(
+      after(clock.now(), maintenanceIntervalMs),
+      () => void this.#runMaintenance(),
+    );
   }
 
   /**
    * Periodic maintenance: polls the disk space, applies retention, closes idle files, retries failed logs, and checks
    * for missing files.
    */
-  async #look(): Promise<void> {
+  async #runMaintenance(): Promise<void> {
     const { disk, logger } = this.#context;
     try {
       await disk.poll();
@@ -150,7 +160,7 @@ export class LogStore implements Logs {
       void log?.maintain();
       if (disk.level !== 'full') log?.retry();
     }
-    if (!this.#isClosed) this.#lookLater();
+    if (!this.#isClosed) this.#scheduleMaintenance();
     if (!this.#isChecking) await this.#checkFiles();
   }
 
@@ -161,8 +171,8 @@ export class LogStore implements Logs {
   async #checkFiles(): Promise<void> {
     this.#isChecking = true;
     const logs = [...this.#logs.values()].filter((log) => log !== undefined);
-    const due = new Set([logs[this.#turn % logs.length], logs[(this.#turn + 1) % logs.length]]);
-    this.#turn += 2;
+    const due = new Set([logs[this.#checkCursor % logs.length], logs[(this.#checkCursor + 1) % logs.length]]);
+    this.#checkCursor += 2;
     for (const log of logs) if (due.has(log) || (await log.files.hasRemovedFile())) await log.checkFiles();
     if (this.#hasFoundMissing) {
       for (const log of logs) await log.checkFiles();
@@ -173,7 +183,7 @@ export class LogStore implements Logs {
 }
 
 /** Whether the log has no segments or was closed cleanly. */
-function isAtRest({ files, synced, next, segment }: OpenedLog): boolean {
+function isClean({ files, synced, next, segment }: OpenedLog): boolean {
   return files.all.length === 0 || (synced === next && segment !== undefined);
 }
 
@@ -190,4 +200,4 @@ async function syncEnd(
 }
 
 /** Interval of the maintenance. It is short enough to notice a filling disk in time: 5 s at 50 MB/s are 250 MB. */
-const lookPeriodMs = 5000;
+const maintenanceIntervalMs = 5000;

@@ -4,24 +4,24 @@ import type { Durability } from './log.js';
 /** The pending `stored()` calls of one log, grouped by the durability that they wait for. */
 export class LogWaiters {
   readonly #writer: LogWriter;
-  readonly #own: Durability;
+  readonly #logDurability: Durability;
   #written: StoredWaiters | undefined;
   #stored: StoredWaiters | undefined;
   #synced: StoredWaiters | undefined;
 
-  constructor(writer: LogWriter, own: Durability) {
+  constructor(writer: LogWriter, logDurability: Durability) {
     this.#writer = writer;
-    this.#own = own;
+    this.#logDurability = logDurability;
   }
 
   /** Resolves when everything appended so far has reached `durability`. */
   wait(durability: Durability): Promise<void> {
     const writer = this.#writer;
     const { next } = writer;
-    if (durability === 'written' && this.#own === 'synced') {
+    if (durability === 'written' && this.#logDurability === 'synced') {
       return writer.writtenNext >= next ? done : (this.#written ??= new StoredWaiters()).wait(next);
     }
-    if (durability === 'synced' && this.#own !== 'synced') {
+    if (durability === 'synced' && this.#logDurability !== 'synced') {
       return writer.syncedNext >= next ? done : (this.#synced ??= new StoredWaiters()).wait(next);
     }
     return writer.storedNext >= next ? done : (this.#stored ??= new StoredWaiters()).wait(next);
@@ -68,7 +68,7 @@ const done = Promise.resolve();
 class StoredWaiters {
   readonly #waits: StoredWait[] = [];
   /** The promise of the current turn. It belongs to the last entry of `#waits`. */
-  #ofTurn: Promise<void> | undefined;
+  #turnPromise: Promise<void> | undefined;
 
   get isEmpty(): boolean {
     return this.#waits.length === 0;
@@ -77,31 +77,31 @@ class StoredWaiters {
   /** Waits for all records before `next`. Later calls in the same turn extend the wait. */
   wait(next: number): Promise<void> {
     const last = this.#waits.at(-1);
-    if (this.#ofTurn !== undefined && last !== undefined) {
+    if (this.#turnPromise !== undefined && last !== undefined) {
       last.next = next;
-      return this.#ofTurn;
+      return this.#turnPromise;
     }
     const promise = new Promise<void>((resolve, reject) => this.#waits.push({ next, resolve, reject }));
     // Avoid an unhandled rejection if the caller ignores the promise. The log has already reported the error.
     promise.catch(() => undefined);
-    this.#ofTurn = promise;
+    this.#turnPromise = promise;
     return promise;
   }
 
   endTurn(): void {
-    this.#ofTurn = undefined;
+    this.#turnPromise = undefined;
   }
 
   /** Resolves the waits that are satisfied now that all records before `next` are stored. */
   settle(next: number): void {
     while ((this.#waits[0]?.next ?? Number.POSITIVE_INFINITY) <= next) this.#waits.shift()?.resolve();
-    if (this.isEmpty) this.#ofTurn = undefined;
+    if (this.isEmpty) this.#turnPromise = undefined;
   }
 
   /** Rejects the waits that include a record at or after `from`. */
   fail(from: number, error: Error): void {
     while ((this.#waits.at(-1)?.next ?? 0) > from) this.#waits.pop()?.reject(error);
-    this.#ofTurn = undefined;
+    this.#turnPromise = undefined;
   }
 }
 

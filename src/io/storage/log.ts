@@ -129,7 +129,7 @@ export interface Log {
   readonly first: number;
   /**
    * @internal Oldest retained sequence, including hidden records. A log that a program implements has no grace period
-   * and omits this member, so use `keptFromOf`.
+   * and omits this member, so use `firstRetainedOf`.
    */
   readonly keptFrom?: number;
   /** @internal The result of `findGrace` when the log last applied its limits or was opened. */

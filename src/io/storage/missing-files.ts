@@ -29,10 +29,10 @@ export class MissingFiles {
   readonly listeners: Listeners<undefined> = new Listeners();
   readonly #context: LogContext;
   readonly #log: MissingFilesLog;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   #from: number | undefined;
   /** Round-robin index of the next older segment whose header is read. */
-  #turn = 0;
+  #headerCursor = 0;
 
   constructor(context: LogContext, log: MissingFilesLog) {
     this.#context = context;
@@ -47,25 +47,25 @@ export class MissingFiles {
   /** Checks the files, and marks missing segments as corrupt. Never rejects; after an error, the next check retries. */
   check(): Promise<void> {
     const { name, shared } = this.#context;
-    return this.#inTurn(() => this.#check()).catch((cause: unknown) => {
+    return this.#serialize(() => this.#check()).catch((cause: unknown) => {
       shared.logger.error('the files of a log could not be checked: check the disk', { log: name, cause });
     });
   }
 
   /** Resolves when all pending checks have finished. */
   ended(): Promise<void> {
-    return this.#inTurn(() => Promise.resolve());
+    return this.#serialize(() => Promise.resolve());
   }
 
   async #check(): Promise<void> {
     const { name, segments, shared } = this.#context;
-    const counted = segments.all.filter((segment) => this.#log.mustExist(segment));
+    const expected = segments.all.filter((segment) => this.#log.mustExist(segment));
     // A directory listing can miss a file that is being renamed, so confirm with a second one.
-    const found = new Set(await segments.findAbsent(await segments.findAbsent(counted)));
-    for (const segment of this.#chooseDue(counted)) {
+    const found = new Set(await segments.findAbsent(await segments.findAbsent(expected)));
+    for (const segment of this.#chooseDue(expected)) {
       if (!found.has(segment) && (await this.#isSwapped(segment))) found.add(segment);
     }
-    const missing = counted.filter((segment) => found.has(segment) && segments.has(segment));
+    const missing = expected.filter((segment) => found.has(segment) && segments.has(segment));
     const [oldest] = missing;
     if (oldest === undefined) return;
     this.#from = Math.min(this.#from ?? Infinity, oldest.first);
@@ -97,8 +97,8 @@ export class MissingFiles {
 
   #chooseDue(segments: readonly Segment[]): readonly Segment[] {
     const older = segments.slice(0, -1);
-    const from = this.#turn < older.length ? this.#turn : 0;
-    this.#turn = from + headersPerCheck;
-    return [...older.slice(from, this.#turn), ...segments.slice(-1)];
+    const from = this.#headerCursor < older.length ? this.#headerCursor : 0;
+    this.#headerCursor = from + headersPerCheck;
+    return [...older.slice(from, this.#headerCursor), ...segments.slice(-1)];
   }
 }

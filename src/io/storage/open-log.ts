@@ -1,14 +1,14 @@
 import { ClusterError } from '../../base/errors.js';
 import { type Closing, closingBytes, readClosing } from './machine/closing-mark.js';
 import { logFormatVersion, segmentStart } from './machine/layout.js';
-import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentSearch } from './machine/recovery.js';
+import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentScan } from './machine/recovery.js';
 import { SegmentWalk } from './machine/segment-walk.js';
 import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
 import { WriterSegment } from './machine/writer-segment.js';
-import { FirstNote, isFirstNote } from './first-note.js';
+import { StartMarker, isStartMarker } from './first-note.js';
 import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
-import { draftEnding, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
+import { draftSuffix, type LogDirectory, type Segment, SegmentFiles } from './segment-files.js';
 
 /** The state of a log as recovered from its files. */
 export interface OpenedLog {
@@ -32,34 +32,35 @@ export interface OpenedLog {
    * before syncing them.
    */
   readonly synced: number;
-  readonly note: FirstNote;
+  readonly note: StartMarker;
   /** If the oldest segments were deleted externally, the first sequence that they held. */
   readonly lostFrom: number | undefined;
 }
 
 /** The name and directory of the log to open. */
-export interface OpeningPlace extends LogFolder {
+export interface LogLocation extends LogDirectory {
   readonly name: string;
 }
 
-type DamagePolicy = NonNullable<LogOptions['damage']>;
+type CorruptionPolicy = NonNullable<LogOptions['damage']>;
 
 /**
  * Recovers the state of a log from its directory. After a clean close, it reads only the header and closing mark of the
  * last segment. Otherwise it scans the tail; see `searchEnds`.
  */
-export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promise<OpenedLog> {
-  const entries = await place.files.list(place.folder);
+export async function openLog(location: LogLocation, policy: CorruptionPolicy): Promise<OpenedLog> {
+  const entries = await location.files.list(location.folder);
   const segments: SegmentFile[] = [];
   for (const { name, bytes } of entries) {
     const segment = readSegmentName(name, bytes);
     if (segment !== undefined) segments.push(segment);
-    else if (name.endsWith(draftEnding) && !isFirstNote(name)) await place.files.remove(`${place.folder}/${name}`);
+    else if (name.endsWith(draftSuffix) && !isStartMarker(name))
+      await location.files.remove(`${location.folder}/${name}`);
   }
-  const found = await findEnds(place, new SegmentFiles(place, arrangeSegments(segments)), damage);
-  const note = new FirstNote(place, entries);
+  const found = await findEnds(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
+  const note = new StartMarker(location, entries);
   const oldest = found.files.all[0]?.first ?? 0;
-  const noted = damage === 'skip' ? Math.max(note.first ?? Infinity, found.first) : Infinity;
+  const noted = policy === 'skip' ? Math.max(note.first ?? Infinity, found.first) : Infinity;
   const lostFrom = noted < oldest ? noted : undefined;
   return { ...found, note, lostFrom, first: lostFrom ?? Math.max(found.first, oldest) };
 }
@@ -67,22 +68,22 @@ export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promis
 /** The recovered state before the start marker is applied. `first` comes from the closing mark, or is 1. */
 type FoundLog = Omit<OpenedLog, 'note' | 'lostFrom'>;
 
-async function findEnds(place: OpeningPlace, files: SegmentFiles, damage: DamagePolicy): Promise<FoundLog> {
+async function findEnds(location: LogLocation, files: SegmentFiles, policy: CorruptionPolicy): Promise<FoundLog> {
   const last = files.all.at(-1);
   if (last === undefined) return newLog(files);
   const head = await files.head(last);
-  if (head.kind === 'newer') refuseNewer(place.name, head.version);
-  const closing = head.kind === 'good' && damage !== 'refuse' ? await findClosing(place, files, last) : undefined;
+  if (head.kind === 'newer') refuseNewer(location.name, head.version);
+  const closing = head.kind === 'good' && policy !== 'refuse' ? await findClosing(location, files, last) : undefined;
   if (closing !== undefined) {
     const segment = await resume(files, last, closing.next);
     segment?.takeMark(0);
     return { ...closing, files, segment, ...(await identify(files, closing)), synced: closing.next, loss: undefined };
   }
-  const ends = await searchEnds(place, files, damage);
-  const end = { ...findLogEnd(ends, damage !== 'skip'), hasOrigins: ends.some((one) => one.hasOrigins === true) };
-  const damaged = end.damaged[0];
-  if (damage === 'refuse' && damaged !== undefined) refuseDamaged(place.name, damaged);
-  const isWhole = end.lostBytes === 0 && damaged === undefined;
+  const ends = await searchEnds(location, files, policy);
+  const end = { ...findLogEnd(ends, policy !== 'skip'), hasOrigins: ends.some((one) => one.hasOrigins === true) };
+  const corrupt = end.damaged[0];
+  if (policy === 'refuse' && corrupt !== undefined) refuseCorrupt(location.name, corrupt);
+  const isWhole = end.lostBytes === 0 && corrupt === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
   const { id, first, life } = await identify(files, end);
   // If batches are unreadable, the generation jumps by 1000: they may have had later generations, and their records may
@@ -101,13 +102,13 @@ async function identify(
   end: { readonly life: number; readonly first?: number },
 ): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
   const first = end.first ?? 1;
-  const life = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
+  const generation = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
   // Every segment header has the log's id.
   for (const segment of files.all.toReversed()) {
     const head = await files.head(segment);
-    if (head.kind === 'good') return { id: head.header.id, first, life };
+    if (head.kind === 'good') return { id: head.header.id, first, life: generation };
   }
-  return { id: undefined, first, life };
+  return { id: undefined, first, life: generation };
 }
 
 async function resume(files: SegmentFiles, segment: Segment, next: number): Promise<WriterSegment | undefined> {
@@ -115,13 +116,13 @@ async function resume(files: SegmentFiles, segment: Segment, next: number): Prom
   return head.kind === 'good' ? WriterSegment.resume(segment, head.seed, next) : undefined;
 }
 
-async function findClosing(place: OpeningPlace, files: SegmentFiles, last: Segment): Promise<Closing | undefined> {
+async function findClosing(location: LogLocation, files: SegmentFiles, last: Segment): Promise<Closing | undefined> {
   const at = last.bytes - closingBytes;
   const head = await files.head(last);
   if (at < segmentStart || head.kind !== 'good') return undefined;
   const file = await files.openForReading(last);
   try {
-    return readClosing(await readWindow(file, at, closingBytes), head.seed, place.checksum);
+    return readClosing(await readWindow(file, at, closingBytes), head.seed, location.checksum);
   } finally {
     await file.close();
   }
@@ -132,27 +133,27 @@ async function findClosing(place: OpeningPlace, files: SegmentFiles, last: Segme
  * segments.
  */
 async function searchEnds(
-  place: OpeningPlace,
+  location: LogLocation,
   files: SegmentFiles,
-  damage: DamagePolicy,
+  policy: CorruptionPolicy,
 ): Promise<readonly SegmentEnd[]> {
   const ends: SegmentEnd[] = [];
   for (const segment of files.all.toReversed()) {
-    const end = await searchSegment(place, files, segment);
+    const end = await searchSegment(location, files, segment);
     ends.unshift(end);
-    if (damage !== 'refuse' && confirmsOlder(end)) break;
+    if (policy !== 'refuse' && confirmsOlder(end)) break;
   }
   return ends;
 }
 
-async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
+async function searchSegment({ checksum }: LogLocation, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
   const { first, life, bytes } = segment;
   const limit = files.limitOf(segment);
   const head = await files.head(segment);
   // Without a valid header there is no checksum seed, so no batch can be verified.
   const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
   const walk = new SegmentWalk(start, checksum);
-  const search = new SegmentSearch(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
+  const search = new SegmentScan(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
   if (head.kind !== 'good') return { ...search.finish(bytes), life, restBytes: bytes };
   const file = await files.openForReading(segment);
   try {
@@ -170,7 +171,7 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
   }
 }
 
-function refuseDamaged(name: string, { first, next }: { readonly first: number; readonly next: number }): never {
+function refuseCorrupt(name: string, { first, next }: { readonly first: number; readonly next: number }): never {
   throw new ClusterError('damaged', `log ${name}: records ${first} to ${next - 1} cannot be read`, {
     details: { log: name, first, next },
   });

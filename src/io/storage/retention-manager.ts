@@ -1,7 +1,7 @@
 import { cautiousMs } from '../../base/time/cautious-time.js';
 import { lagMsMax } from '../../base/time/clock-check.js';
 import type { LogWriter } from './machine/log-writer.js';
-import { type KeptSegment, retainedFrom } from './machine/retention.js';
+import { type RetentionSegment, retainedFrom } from './machine/retention.js';
 import type { LogGrace, LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
@@ -37,7 +37,7 @@ export class RetentionManager {
    */
   #endedMs: WeakMap<Segment, number> | undefined;
   #first: number;
-  #keptFrom: number;
+  #firstRetained: number;
   #grace: LogGrace | undefined;
   #isFull = false;
 
@@ -47,7 +47,7 @@ export class RetentionManager {
     this.#writer = writer;
     this.#retention = log.options.retention;
     this.#first = first;
-    this.#keptFrom = first;
+    this.#firstRetained = first;
     this.#grace = log.options.findGrace?.();
   }
 
@@ -61,7 +61,7 @@ export class RetentionManager {
    * period.
    */
   get keptFrom(): number {
-    return this.#keptFrom;
+    return this.#firstRetained;
   }
 
   /** See `Log.grace`. */
@@ -89,15 +89,15 @@ export class RetentionManager {
   /** Discards the records before this sequence, except those that a hold needs. */
   trim(before: number): void {
     const grace = this.#log.options.findGrace?.();
-    const deletes = grace === undefined || (grace.allowsTrim && this.#keptFrom === this.#first);
-    this.#moveTo(Math.min(before, this.heldFrom), deletes ? Infinity : this.#keptFrom);
+    const deletes = grace === undefined || (grace.allowsTrim && this.#firstRetained === this.#first);
+    this.#moveTo(Math.min(before, this.heldFrom), deletes ? Infinity : this.#firstRetained);
   }
 
   /** Adjusts to a truncation. The log now ends before `next` or, if `isAhead`, has jumped ahead and begins there. */
   restart(next: number, isAhead: boolean): void {
     if (isAhead) this.#moveTo(next);
     else this.#first = Math.min(this.#first, next);
-    this.#keptFrom = Math.min(this.#keptFrom, next);
+    this.#firstRetained = Math.min(this.#firstRetained, next);
   }
 
   /**
@@ -108,7 +108,7 @@ export class RetentionManager {
     const { ageMs } = this.#retention;
     const last = this.#files.all.at(-1);
     if (ageMs === undefined || last === undefined || last.first >= next) return false;
-    if (this.#files.all.length >= (this.#keptFrom < this.#first ? graceFilesMax : agedFilesMax)) return false;
+    if (this.#files.all.length >= (this.#firstRetained < this.#first ? graceFilesMax : agedFilesMax)) return false;
     // Until the header has been read, use the newest record's time: the file is at least that old.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
     const hasGoneBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
@@ -126,7 +126,7 @@ export class RetentionManager {
     const segments = this.#files.all;
     const nowMs = cautiousMs(this.#log.shared.clock);
     const state = {
-      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs)),
+      segments: segments.map((segment, index) => this.#describeSegment(segment, segments[index + 1], newestMs)),
       first: this.#first,
       next,
       heldFrom: this.heldFrom,
@@ -134,7 +134,7 @@ export class RetentionManager {
     };
     const grace = this.#log.options.findGrace?.();
     this.#grace = grace;
-    const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#keptFrom });
+    const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#firstRetained });
     let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
     // Clamp, because a hold may point before the first record.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
@@ -161,12 +161,12 @@ export class RetentionManager {
 
   #moveTo(first: number, graceFrom = Infinity): void {
     this.#first = Math.max(this.#first, first);
-    this.#keptFrom = Math.min(this.#first, graceFrom);
+    this.#firstRetained = Math.min(this.#first, graceFrom);
     const lastFirst = this.#files.all.at(-1)?.first ?? Number.POSITIVE_INFINITY;
     // Retain the previous segment until the last one is durable. If no file survived a crash, the log would restart at
     // 1 with a new id.
-    this.#isRemovalWaiting = this.#keptFrom >= lastFirst && !this.#isLastFileSafe();
-    this.#files.removeBefore(this.#isRemovalWaiting ? lastFirst - 1 : this.#keptFrom);
+    this.#isRemovalWaiting = this.#firstRetained >= lastFirst && !this.#isLastFileSafe();
+    this.#files.removeBefore(this.#isRemovalWaiting ? lastFirst - 1 : this.#firstRetained);
   }
 
   /**
@@ -183,7 +183,7 @@ export class RetentionManager {
    * Describes a segment for `retainedFrom`. Its newest record is no newer than the next segment's creation time. For
    * the last segment, it is the log's newest record (`logMs`).
    */
-  #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
+  #describeSegment(segment: Segment, next: Segment | undefined, logMs: number): RetentionSegment {
     const { first, bytes } = segment;
     const lastMs = logMs > 0 ? logMs : undefined;
     const storedMs = next === undefined ? lastMs : (this.#endedMs?.get(segment) ?? this.#findCreatedMs(next));

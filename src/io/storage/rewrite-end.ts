@@ -5,7 +5,7 @@ import type { LogBatch, RecordBatch } from './log.js';
 import { SegmentLogReader } from './log-reader.js';
 import type { OpenedLog } from './open-log.js';
 
-export interface RewriteParts {
+export interface RewriteOptions {
   readonly id: string;
   /** First sequence to rewrite. The new segment starts there, even if there are no records. */
   readonly from: number;
@@ -21,17 +21,17 @@ export interface RewriteParts {
  * the page cache. Syncing the old file is not enough: if an earlier sync had failed, another one would report success
  * and do nothing. The records keep their generations, because they may already have been forwarded.
  */
-export async function rewriteEnd(opened: OpenedLog, parts: RewriteParts): Promise<OpenedLog> {
+export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Promise<OpenedLog> {
   const { files, next, timeMs, life } = opened;
-  const { from } = parts;
-  const batches = await readEnd(opened, parts);
-  const segment = WriterSegment.create({ id: parts.id, first: from, life, createdMs: timeMs }, parts.checksum);
-  const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, parts))];
+  const { from } = options;
+  const batches = await readEnd(opened, options);
+  const segment = WriterSegment.create({ id: options.id, first: from, life, createdMs: timeMs }, options.checksum);
+  const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, options))];
   segment.at = bytes.reduce((sum, part) => sum + part.length, 0);
   segment.next = next;
   const file = await files.create(segment.name, true);
   await file.write(bytes, 0);
-  await parts.sync(async () => {
+  await options.sync(async () => {
     await file.sync();
     await files.publish(segment.name);
     await files.syncNames();
@@ -41,7 +41,10 @@ export async function rewriteEnd(opened: OpenedLog, parts: RewriteParts): Promis
   return { ...opened, segment, synced: next, life: life + 1 };
 }
 
-async function readEnd({ files, next }: OpenedLog, { from, checksum }: RewriteParts): Promise<readonly RecordBatch[]> {
+async function readEnd(
+  { files, next }: OpenedLog,
+  { from, checksum }: RewriteOptions,
+): Promise<readonly RecordBatch[]> {
   const log = { first: from, end: next, files, checksum, more: () => Promise.resolve(), forget: () => undefined };
   const reader = new SegmentLogReader(log, from);
   const batches: LogBatch[] = [];
@@ -51,7 +54,7 @@ async function readEnd({ files, next }: OpenedLog, { from, checksum }: RewritePa
   return batches.filter((batch) => batch.kind === 'records');
 }
 
-function seal(batch: RecordBatch, seed: number, { from, checksum }: RewriteParts): Uint8Array {
+function seal(batch: RecordBatch, seed: number, { from, checksum }: RewriteOptions): Uint8Array {
   const pending = PendingBatch.copy(batch, batch.timeMs, batch.term ?? 0);
   pending.first = batch.first;
   return pending.seal({ life: batch.life, seed, synced: from }, checksum);

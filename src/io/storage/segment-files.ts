@@ -6,7 +6,7 @@ import { RecentBytes } from './machine/recent-bytes.js';
 import { SeekIndex } from './machine/seek-index.js';
 import { type SegmentFile, segmentName } from './machine/segments.js';
 import type { Files, OpenFile } from './files.js';
-import type { FirstNote } from './first-note.js';
+import type { StartMarker } from './first-note.js';
 import { readWindow } from './read-window.js';
 
 /** A segment of an open log. */
@@ -34,10 +34,10 @@ export interface Segment extends SegmentFile {
 }
 
 /** Suffix of a draft: a temporary file that is renamed once it is complete. */
-export const draftEnding = '.new';
+export const draftSuffix = '.new';
 
 /** The directory of a log, and the means to access it. */
-export interface LogFolder {
+export interface LogDirectory {
   readonly folder: string;
   readonly files: Files;
   readonly logger: Logger;
@@ -76,10 +76,10 @@ export class SegmentFiles {
    * Whether the log directory's own entry is known to be durable. It starts as false, because the process that created
    * it may have died before syncing it.
    */
-  #isFolderSafe = false;
-  #note: FirstNote | undefined;
+  #isDirectorySynced = false;
+  #startMarker: StartMarker | undefined;
 
-  constructor({ folder, files, logger, checksum }: LogFolder, found: FoundSegments) {
+  constructor({ folder, files, logger, checksum }: LogDirectory, found: FoundSegments) {
     this.folder = folder;
     this.#files = files;
     this.#logger = logger;
@@ -114,8 +114,8 @@ export class SegmentFiles {
     let sum = 0;
     for (const segment of this.#segments) {
       const limit = Math.min(this.limitOf(segment), next);
-      const [count, wanted] = [limit - segment.first, limit - Math.max(sequence, segment.first)];
-      if (count > 0 && wanted > 0) sum += (segment.bytes * wanted) / count;
+      const [count, includedCount] = [limit - segment.first, limit - Math.max(sequence, segment.first)];
+      if (count > 0 && includedCount > 0) sum += (segment.bytes * includedCount) / count;
     }
     return Math.ceil(sum);
   }
@@ -138,25 +138,27 @@ export class SegmentFiles {
    * Starts maintaining the start marker. If `lostFrom` is set, the segments from that sequence up to the oldest file
    * are missing.
    */
-  useStartMarker(note: FirstNote, lostFrom: number | undefined): void {
+  useStartMarker(marker: StartMarker, lostFrom: number | undefined): void {
     if (lostFrom !== undefined) {
       // Stand in for them with generation 0, which no real file has.
       this.#segments.unshift(toSegment({ name: segmentName(lostFrom, 0), first: lostFrom, life: 0, bytes: 0 }));
     }
-    this.#note = note;
-    this.#moveNote();
+    this.#startMarker = marker;
+    this.#moveStartMarker();
   }
 
   /**
    * Moves the start marker to the oldest segment. The loss of a log's only file is evident without a marker, so most
    * logs need none.
    */
-  #moveNote(): void {
-    const note = this.#note;
-    if (note === undefined) return;
+  #moveStartMarker(): void {
+    const marker = this.#startMarker;
+    if (marker === undefined) return;
     const first = this.#segments[0]?.first;
     const hasMany = this.#segments.length > 1;
-    this.#removing = this.#removing.then(() => (hasMany || note.first !== undefined ? note.move(first) : undefined));
+    this.#removing = this.#removing.then(() =>
+      hasMany || marker.first !== undefined ? marker.move(first) : undefined,
+    );
   }
 
   /** Records the new size of a segment after a write. */
@@ -187,17 +189,17 @@ export class SegmentFiles {
    * `publish`, so that a crash before it is complete leaves the older files in effect.
    */
   create(name: string, isDraft: boolean): Promise<OpenFile> {
-    const created = this.#create(isDraft ? `${name}${draftEnding}` : name);
+    const created = this.#create(isDraft ? `${name}${draftSuffix}` : name);
     (this.#writable ??= new Map()).set(name, created);
     return created;
   }
 
   async #create(name: string): Promise<OpenFile> {
-    if (!this.#isFolderSafe) await this.#files.makeFolder(this.folder);
+    if (!this.#isDirectorySynced) await this.#files.makeFolder(this.folder);
     try {
       return await this.#files.open(`${this.folder}/${name}`, 'create');
     } catch (error) {
-      if (isAbsent(error)) this.#isFolderSafe = false;
+      if (isAbsent(error)) this.#isDirectorySynced = false;
       throw error;
     }
   }
@@ -205,10 +207,10 @@ export class SegmentFiles {
   /** Returns the given segments that still belong to the log, but whose files are missing or have shrunk. */
   async findAbsent(segments: readonly Segment[]): Promise<readonly Segment[]> {
     if (segments.length === 0) return segments;
-    const least = segments.map(({ bytes, isMissing, isDraft }) => (isMissing || isDraft ? 0 : bytes));
+    const minSizes = segments.map(({ bytes, isMissing, isDraft }) => (isMissing || isDraft ? 0 : bytes));
     const sizes = new Map((await this.#files.list(this.folder)).map(({ name, bytes }) => [name, bytes]));
-    const sizeOf = (name: string): number => Math.max(sizes.get(name) ?? -1, sizes.get(name + draftEnding) ?? -1);
-    return segments.filter((one, at) => sizeOf(one.name) < (least[at] ?? 0) && this.has(one));
+    const sizeOf = (name: string): number => Math.max(sizes.get(name) ?? -1, sizes.get(name + draftSuffix) ?? -1);
+    return segments.filter((one, at) => sizeOf(one.name) < (minSizes[at] ?? 0) && this.has(one));
   }
 
   /**
@@ -228,7 +230,7 @@ export class SegmentFiles {
       segment.seed ??= seed;
       if (segment.seed !== seed) return this.has(segment);
       // Compare both handles, because some file systems report every file as removed, or cannot report it at all.
-      const [written, named] = await Promise.allSettled([this.#isBeingLost(segment.name), file.isRemoved()]);
+      const [written, named] = await Promise.allSettled([this.#isUnlinked(segment.name), file.isRemoved()]);
       const isLost = written.status === 'fulfilled' && written.value;
       return isLost && named.status === 'fulfilled' && !named.value && this.has(segment);
     } finally {
@@ -237,14 +239,14 @@ export class SegmentFiles {
   }
 
   /** Whether the file is open for writing and appears to have been unlinked. */
-  async #isBeingLost(name: string): Promise<boolean> {
+  async #isUnlinked(name: string): Promise<boolean> {
     return (await (await this.#writable?.get(name))?.isRemoved()) === true;
   }
 
   /** Marks a segment as missing. The directory may be gone too, so the next `create` recreates it. */
   noteMissing(segment: Segment): void {
     Object.assign(segment, { isMissing: true, head: undefined, index: undefined });
-    this.#isFolderSafe = false;
+    this.#isDirectorySynced = false;
   }
 
   /**
@@ -253,10 +255,10 @@ export class SegmentFiles {
    */
   async createPlaceholders(segments: readonly Segment[]): Promise<void> {
     const present = new Set((await this.#files.list(this.folder)).map(({ name }) => name));
-    for (const segment of segments) if (!present.has(segment.name)) await this.#putStandIn(segment);
+    for (const segment of segments) if (!present.has(segment.name)) await this.#createPlaceholder(segment);
   }
 
-  async #putStandIn(segment: Segment): Promise<void> {
+  async #createPlaceholder(segment: Segment): Promise<void> {
     if (!this.has(segment)) return;
     const file = await this.#create(segment.name);
     try {
@@ -273,13 +275,13 @@ export class SegmentFiles {
   async hasRemovedFile(): Promise<boolean> {
     // Ignore errors: a file that failed to open or is being closed is not being written.
     const names = [...(this.#writable?.keys() ?? [])];
-    const results = await Promise.allSettled(names.map((name) => this.#isBeingLost(name)));
+    const results = await Promise.allSettled(names.map((name) => this.#isUnlinked(name)));
     return results.some((result) => result.status === 'fulfilled' && result.value);
   }
 
   /** Renames a draft to its final name. Its content must already be synced. */
   publish(name: string): Promise<void> {
-    return this.#files.rename(`${this.folder}/${name}${draftEnding}`, `${this.folder}/${name}`);
+    return this.#files.rename(`${this.folder}/${name}${draftSuffix}`, `${this.folder}/${name}`);
   }
 
   /**
@@ -320,9 +322,9 @@ export class SegmentFiles {
   /** Makes the directory entries of new files durable. */
   async syncNames(): Promise<void> {
     await this.#files.syncFolder(this.folder);
-    if (this.#isFolderSafe) return;
+    if (this.#isDirectorySynced) return;
     await this.#files.syncFolder(this.folder.slice(0, this.folder.lastIndexOf('/')));
-    this.#isFolderSafe = true;
+    this.#isDirectorySynced = true;
   }
 
   /** Deletes superseded files. Call it only once the segment that supersedes them is durable. */
@@ -330,12 +332,12 @@ export class SegmentFiles {
     const replaced = this.#replaced;
     this.#replaced = [];
     for (const { name } of replaced) this.#remove(name);
-    this.#moveNote();
+    this.#moveStartMarker();
   }
 
   /** Deletes an abandoned draft after `closed` has resolved. */
   removeDraft(name: string, closed: Promise<void>): void {
-    this.#removing = this.#removing.then(() => this.#removeAfter(closed, `${name}${draftEnding}`));
+    this.#removing = this.#removing.then(() => this.#removeAfter(closed, `${name}${draftSuffix}`));
   }
 
   /** Deletes the oldest files as long as all their records come before `first`. */
@@ -344,7 +346,7 @@ export class SegmentFiles {
     while ((this.#segments[1]?.first ?? Number.POSITIVE_INFINITY) <= first) {
       names.push(must(this.#segments.shift(), 'a segment').name);
     }
-    if (names.length > 0) this.#moveNote();
+    if (names.length > 0) this.#moveStartMarker();
     for (const name of names) this.#remove(name);
   }
 
@@ -366,7 +368,7 @@ export class SegmentFiles {
     const path = `${this.folder}/${segment.name}`;
     if (segment.isDraft) {
       try {
-        return await this.#files.open(`${path}${draftEnding}`, 'read');
+        return await this.#files.open(`${path}${draftSuffix}`, 'read');
       } catch (error) {
         // If the draft is absent, it has been renamed meanwhile.
         if (!isAbsent(error)) throw error;
@@ -391,13 +393,13 @@ export class SegmentFiles {
 
   /** Creates the draft for `replace`. */
   async createReplacement(name: string): Promise<OpenFile> {
-    const path = `${this.folder}/${name}${draftEnding}`;
+    const path = `${this.folder}/${name}${draftSuffix}`;
     await this.#files.remove(path);
     return this.#files.open(path, 'create');
   }
 
   async removeReplacement(name: string): Promise<void> {
-    await this.#files.remove(`${this.folder}/${name}${draftEnding}`);
+    await this.#files.remove(`${this.folder}/${name}${draftSuffix}`);
   }
 
   /**
@@ -473,7 +475,7 @@ export function isAbsent(error: unknown): boolean {
 }
 
 /** Returns the segment's seek index, creating it if needed. */
-export function indexOf(segment: Segment): SeekIndex {
+export function seekIndexOf(segment: Segment): SeekIndex {
   segment.index ??= new SeekIndex();
   return segment.index;
 }

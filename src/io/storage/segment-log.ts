@@ -2,9 +2,9 @@ import { assert } from '../../base/assert.js';
 import { after, type CancelTimer } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
-import { type DiskFault, LogWriter } from './machine/log-writer.js';
+import { type DiskErrorCode, LogWriter } from './machine/log-writer.js';
 import { hasRecords } from './machine/record-cursor.js';
-import type { RecordChoice } from './machine/remove-records.js';
+import type { RecordFilter } from './machine/remove-records.js';
 import type {
   CleanedRecords,
   Durability,
@@ -19,7 +19,7 @@ import type {
 } from './log.js';
 import { LogCleaner } from './log-cleaner.js';
 import { LogDisk } from './log-disk.js';
-import { cutLog, markEnd, type RestingLog } from './log-end.js';
+import { cutLog, markEnd, type IdleLog } from './log-end.js';
 import { RetentionManager } from './retention-manager.js';
 import { type ReadableLog, SegmentLogReader } from './log-reader.js';
 import { LogWaiters } from './log-waiters.js';
@@ -46,8 +46,8 @@ export class SegmentLog implements Log, ReadableLog {
   readonly loss: LogLoss | undefined;
   readonly #log: LogContext;
   readonly #writer: LogWriter;
-  #usedDisk: LogDisk | undefined;
-  #usedMissing: MissingFiles | undefined;
+  #lazyDisk: LogDisk | undefined;
+  #lazyMissing: MissingFiles | undefined;
   readonly #retention: RetentionManager;
   readonly #waiters: LogWaiters;
   readonly #onClosed: () => void;
@@ -56,8 +56,8 @@ export class SegmentLog implements Log, ReadableLog {
   #moreWaits: (() => void)[] = [];
   /** Callers of `ready` that wait for the overload to end. */
   #readyWaits: (() => void)[] = [];
-  #isTurnPlanned = false;
-  /** Wall-clock time of the current turn. Valid while `#isTurnPlanned`. */
+  #isTurnScheduled = false;
+  /** Wall-clock time of the current turn. Valid while `#isTurnScheduled`. */
   #turnMs = 0;
   #tick: WriteTick | undefined;
   #cancelSync: CancelTimer | undefined;
@@ -65,7 +65,7 @@ export class SegmentLog implements Log, ReadableLog {
   #segmentCount = 0;
   /** True if a write was scheduled since the last `maintain`. */
   #wasUsed = false;
-  #restCount = 0;
+  #maintenanceCount = 0;
   #closing: Promise<void> | undefined;
   #cleaning: Promise<unknown> | undefined;
 
@@ -89,17 +89,17 @@ export class SegmentLog implements Log, ReadableLog {
 
   get #missing(): MissingFiles {
     const writer = this.#writer;
-    this.#usedMissing ??= new MissingFiles(this.#log, {
+    this.#lazyMissing ??= new MissingFiles(this.#log, {
       mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
       abandon: ({ name }) => {
         if (writer.segment?.name === name) writer.abandon(this.#disk);
       },
     });
-    return this.#usedMissing;
+    return this.#lazyMissing;
   }
 
   get missingFrom(): number | undefined {
-    return this.#usedMissing?.from;
+    return this.#lazyMissing?.from;
   }
 
   checkFiles(): Promise<void> {
@@ -112,8 +112,8 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   get #disk(): LogDisk {
-    this.#usedDisk ??= this.#createDisk();
-    return this.#usedDisk;
+    this.#lazyDisk ??= this.#createDisk();
+    return this.#lazyDisk;
   }
 
   /** Called lazily, because only a log that is written needs a `LogDisk`. */
@@ -122,11 +122,11 @@ export class SegmentLog implements Log, ReadableLog {
       hasReaders: () => this.#readers !== undefined,
       checkFiles: () => this.checkFiles(),
       wrote: () => this.#writer.wrote(this.#disk),
-      writeFailed: (fault) => this.#writer.writeFailed(fault, this.#disk),
+      writeFailed: (code) => this.#writer.writeFailed(code, this.#disk),
       synced: () => this.#writer.synced(this.#disk),
-      syncFailed: (fault) => this.#writer.syncFailed(fault, this.#disk),
+      syncFailed: (code) => this.#writer.syncFailed(code, this.#disk),
       advanced: () => this.#advance(),
-      dropped: (from, fault, cause) => this.#giveUp(from, fault, cause),
+      dropped: (from, code, cause) => this.#onDropped(from, code, cause),
       durabilityLost: (from, cause) => this.#waiters.failSynced(from, toError('disk-failed', cause)),
     });
   }
@@ -177,7 +177,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   append(record: LogRecord, timing: WriteTiming = 'turn'): number {
     this.#checkOpen();
-    return this.#writer.append(record, this.#begin(timing), this.#disk);
+    return this.#writer.append(record, this.#scheduleWrite(timing), this.#disk);
   }
 
   /**
@@ -186,7 +186,7 @@ export class SegmentLog implements Log, ReadableLog {
    */
   appendToReserve(record: LogRecord, timing: WriteTiming = 'turn'): number {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    return this.#writer.append(record, this.#begin(timing), this.#disk);
+    return this.#writer.append(record, this.#scheduleWrite(timing), this.#disk);
   }
 
   appendBatch(batch: NewBatch): number {
@@ -274,7 +274,7 @@ export class SegmentLog implements Log, ReadableLog {
     return this.files.find(sequence)?.first;
   }
 
-  clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+  clean(from: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     assert(this.#cleaning === undefined, 'one call of clean() at a time');
     if (this.#log.options.findGrace?.() !== undefined) return Promise.resolve(undefined);
@@ -294,7 +294,7 @@ export class SegmentLog implements Log, ReadableLog {
     this.#checkOpen();
     assert(this.#writer.isIdle, 'no record on its way while the end of a log is cut');
     const isAhead = from > this.next;
-    const segment = await cutLog(this.#resting(), from, this.#log);
+    const segment = await cutLog(this.#idleState(), from, this.#log);
     this.#writer.restart(segment);
     this.#retention.restart(from, isAhead);
     for (const reader of this.#readers ?? []) reader.rewind(from);
@@ -323,10 +323,11 @@ export class SegmentLog implements Log, ReadableLog {
     const { segment, isIdle, syncedNext, next } = this.#writer;
     const wasUsed = this.#wasUsed;
     this.#wasUsed = false;
-    this.#restCount += 1;
+    this.#maintenanceCount += 1;
     // Sync an active log occasionally even if its durability does not require it, to shorten the recovery scan after a
     // power failure.
-    if (wasUsed && this.#restCount % syncEveryRests === 0 && syncedNext < next) this.#writer.requestSync(this.#disk);
+    if (wasUsed && this.#maintenanceCount % maintenanceRunsPerSync === 0 && syncedNext < next)
+      this.#writer.requestSync(this.#disk);
     if (!wasUsed) this.files.forgetRecent();
     if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
     if (this.#readers === undefined) this.files.forgetIndexes();
@@ -334,7 +335,7 @@ export class SegmentLog implements Log, ReadableLog {
       this.#writer.requestSync(this.#disk);
       return;
     }
-    await markEnd(this.#resting(), this.#log);
+    await markEnd(this.#idleState(), this.#log);
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
 
@@ -365,9 +366,9 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   /** Schedules the write of a record that is being appended, and returns its timestamp. */
-  #begin(timing: WriteTiming): number {
+  #scheduleWrite(timing: WriteTiming): number {
     const writer = this.#writer;
-    if (timing === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
+    if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#beginTurn();
     const { clock } = this.#log.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).tryDefer()) return this.#beginTurn();
     // Existing waiters must not share a promise with this held record.
@@ -378,13 +379,13 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   readonly #endTick = (): void => {
-    if (this.#writer.isHolding && !this.#isTurnPlanned) this.#endTurn();
+    if (this.#writer.isHolding && !this.#isTurnScheduled) this.#endTurn();
   };
 
   /** Schedules a write for the end of this turn. Returns the wall-clock time, which is read once per turn. */
   #beginTurn(): number {
-    if (this.#isTurnPlanned) return this.#turnMs;
-    this.#isTurnPlanned = true;
+    if (this.#isTurnScheduled) return this.#turnMs;
+    this.#isTurnScheduled = true;
     this.#wasUsed = true;
     this.#turnMs = this.#log.shared.clock.wallMs();
     this.#log.shared.clock.afterTurn(this.#endTurn);
@@ -392,7 +393,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   readonly #endTurn = (): void => {
-    this.#isTurnPlanned = false;
+    this.#isTurnScheduled = false;
     this.#waiters.endTurn();
     this.#writer.endTurn(this.#disk);
     if (this.#waiters.needsSync) this.#writer.requestSync(this.#disk);
@@ -418,8 +419,8 @@ export class SegmentLog implements Log, ReadableLog {
     });
   }
 
-  #giveUp(from: number, fault: DiskFault, cause: unknown): void {
-    this.#waiters.fail(from, toError(fault, cause));
+  #onDropped(from: number, code: DiskErrorCode, cause: unknown): void {
+    this.#waiters.fail(from, toError(code, cause));
     this.#wakeWriters();
   }
 
@@ -435,7 +436,7 @@ export class SegmentLog implements Log, ReadableLog {
     for (const resolve of waits) resolve();
   }
 
-  #resting(): RestingLog {
+  #idleState(): IdleLog {
     const { next, life, term, timeMs, segment } = this.#writer;
     return { id: this.id, first: this.#retention.keptFrom, next, life, term, timeMs, segment };
   }
@@ -444,11 +445,11 @@ export class SegmentLog implements Log, ReadableLog {
    * If the last segment was deleted externally, creates a new one that records where the log ends. Otherwise the next
    * open would reuse the lost sequences.
    */
-  async #keepEnd(): Promise<void> {
+  async #preserveEnd(): Promise<void> {
     const { name, options, shared } = this.#log;
     if (this.files.all.at(-1)?.isMissing !== true || options.damage !== 'skip') return;
     try {
-      this.#writer.restart(await cutLog(this.#resting(), this.next, this.#log));
+      this.#writer.restart(await cutLog(this.#idleState(), this.next, this.#log));
     } catch (cause) {
       // The next open will report the end as lost.
       shared.logger.error('the end of a log whose last file was deleted could not be noted', { log: name, cause });
@@ -468,12 +469,12 @@ export class SegmentLog implements Log, ReadableLog {
         this.#writer.requestSync(this.#disk);
         await stored;
       }
-      await this.#usedMissing?.ended();
-      await this.#keepEnd();
-      await markEnd(this.#resting(), this.#log);
+      await this.#lazyMissing?.ended();
+      await this.#preserveEnd();
+      await markEnd(this.#idleState(), this.#log);
     } finally {
       this.#cancelSync?.();
-      await this.#usedMissing?.ended();
+      await this.#lazyMissing?.ended();
       await this.files.closeAll();
       this.#onClosed();
     }
@@ -484,12 +485,12 @@ function stoppedError(name: string): ClusterError {
   return new ClusterError('stopped', `log ${name} is closed`);
 }
 
-function toError(fault: DiskFault, cause: unknown): ClusterError {
-  return new ClusterError(fault, 'records could not be stored', { cause });
+function toError(code: DiskErrorCode, cause: unknown): ClusterError {
+  return new ClusterError(code, 'records could not be stored', { cause });
 }
 
 /** Number of `maintain` calls between syncs of an active log: one minute at the maintenance interval of `LogStore`. */
-const syncEveryRests = 12;
+const maintenanceRunsPerSync = 12;
 
 /** Size of each read in `findTime`. */
 const searchBytes = 0x8_0000;

@@ -11,7 +11,7 @@ export interface SnapshotFile {
 }
 
 /** A pause during which nothing in the data directory changes. */
-export interface FolderPause {
+export interface DirectoryPause {
   /**
    * The files of the snapshot, which the caller must close. They are consistent only if `resume` is called after this
    * promise has resolved.
@@ -36,7 +36,7 @@ export class SnapshotFiles implements Files {
   }
 
   /** Waits for running changes and blocks new ones. Throws `in-use` during another pause. */
-  pause(): FolderPause {
+  pause(): DirectoryPause {
     if (this.#paused !== undefined) throw new ClusterError('in-use', 'another backup is beginning; try again');
     let release: (() => void) | undefined;
     const paused = new Promise<void>((resolve) => {
@@ -59,8 +59,8 @@ export class SnapshotFiles implements Files {
     return this.#files.lock();
   }
 
-  list(folder: string): Promise<readonly FileEntry[]> {
-    return this.#files.list(folder);
+  list(directory: string): Promise<readonly FileEntry[]> {
+    return this.#files.list(directory);
   }
 
   async open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
@@ -109,10 +109,10 @@ export class SnapshotFiles implements Files {
 
   async #openAll(): Promise<readonly SnapshotFile[]> {
     const files = this.#files;
-    const folders = (await files.list('logs')).filter(({ bytes }) => bytes === 0).map(({ name }) => `logs/${name}`);
+    const directories = (await files.list('logs')).filter(({ bytes }) => bytes === 0).map(({ name }) => `logs/${name}`);
     const segments = await Promise.all(
-      folders.map(async (folder) =>
-        (await files.list(folder)).map(({ name, bytes }) => ({ name: `${folder}/${name}`, bytes })),
+      directories.map(async (directory) =>
+        (await files.list(directory)).map(({ name, bytes }) => ({ name: `${directory}/${name}`, bytes })),
       ),
     );
     const entries = [...(await files.list('')).filter(({ name }) => name === 'scalebus.json'), ...segments.flat()];

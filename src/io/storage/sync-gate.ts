@@ -9,8 +9,8 @@ export class SyncGate {
 
   /** Runs the work as soon as a slot is free. */
   async run(priority: 'high' | 'normal', work: () => Promise<void>): Promise<void> {
-    const place = this.enter(priority);
-    if (place !== undefined) await place;
+    const slot = this.enter(priority);
+    if (slot !== undefined) await slot;
     try {
       await work();
     } finally {
@@ -24,7 +24,7 @@ export class SyncGate {
    */
   enter(priority: 'high' | 'normal'): Promise<void> | undefined {
     const isHigh = priority === 'high';
-    if (!this.#hasPlace(isHigh)) return new Promise((enter) => this.#waiting.push({ isHigh, enter }));
+    if (!this.#hasFreeSlot(isHigh)) return new Promise((enter) => this.#waiting.push({ isHigh, enter }));
     this.#running += 1;
     return undefined;
   }
@@ -34,19 +34,19 @@ export class SyncGate {
     this.#admit();
   }
 
-  #hasPlace(isHigh: boolean): boolean {
-    return this.#running < (isHigh ? placesMax : placesMax - 1);
+  #hasFreeSlot(isHigh: boolean): boolean {
+    return this.#running < (isHigh ? slotsMax : slotsMax - 1);
   }
 
   #admit(): void {
     const high = this.#waiting.findIndex((one) => one.isHigh);
     const index = high >= 0 ? high : 0;
     const next = this.#waiting[index];
-    if (next === undefined || !this.#hasPlace(next.isHigh)) return;
+    if (next === undefined || !this.#hasFreeSlot(next.isHigh)) return;
     this.#waiting.splice(index, 1);
     this.#running += 1;
     next.enter();
   }
 }
 
-const placesMax = 3;
+const slotsMax = 3;

@@ -19,7 +19,7 @@ export class WriteTick {
   /** Returns true if the write of a new record may be deferred. `write` is then called within one tick. */
   tryDefer(): boolean {
     if (!this.#coalescer.take(this.#clock.now())) return false;
-    if (this.#cancel === undefined) this.#plan();
+    if (this.#cancel === undefined) this.#schedule();
     return true;
   }
 
@@ -32,12 +32,12 @@ export class WriteTick {
     this.#cancel?.();
   }
 
-  #plan(): void {
+  #schedule(): void {
     const clock = this.#clock;
     const dueMs = after(clock.now(), writeTickMs - (clock.wallMs() % writeTickMs));
     this.#cancel = clock.setTimer(dueMs, () => {
       this.#cancel = undefined;
-      if (this.#coalescer.tick(dueMs)) this.#plan();
+      if (this.#coalescer.tick(dueMs)) this.#schedule();
       this.#write();
     });
   }

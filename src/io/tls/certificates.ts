@@ -14,11 +14,11 @@ import {
   pemFields,
   toConnectTls,
 } from './tls-options.js';
-import { noteCertificates, readValidities } from './used-certificates.js';
+import { registerCertificates, readValidities } from './used-certificates.js';
 
 /** Reads the files once. */
 export function readCertificates(tls: Certificates): Promise<Certificates> {
-  return readFiles(listTlsFiles(tls), (...texts) => toCertificates(tls, texts));
+  return readFiles(listTlsFiles(tls), (...contents) => toCertificates(tls, contents));
 }
 
 /**
@@ -31,12 +31,12 @@ export async function watchCertificates<T>(
   use: (certificates: Certificates) => T,
 ): Promise<() => T> {
   const paths = listTlsFiles(tls);
-  const current = await files.watch(paths, (...texts) => {
-    const certificates = toCertificates(tls, texts);
+  const current = await files.watch(paths, (...contents) => {
+    const certificates = toCertificates(tls, contents);
     return { value: use(certificates), validities: readValidities(certificates, tls) };
   });
   files.onStop(
-    noteCertificates(
+    registerCertificates(
       files.clock,
       () => current().validities,
       () => files.failuresOf(paths),
@@ -75,14 +75,14 @@ export class WatchedTls {
   }
 }
 
-function toCertificates(tls: Certificates, texts: readonly string[]): Certificates {
+function toCertificates(tls: Certificates, contents: readonly string[]): Certificates {
   // Reject empty files too: with an empty `ca`, Node.js would trust all public CAs.
-  if (!texts.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
+  if (!contents.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');
   const paths = listTlsFiles(tls);
   const certificates: { -readonly [Name in keyof Certificates]: Certificates[Name] } = {};
   for (const name of pemFields) {
     const given = tls[name];
-    if (given !== undefined) certificates[name] = texts[paths.indexOf(given)] ?? given;
+    if (given !== undefined) certificates[name] = contents[paths.indexOf(given)] ?? given;
   }
   if (tls.passphrase !== undefined) certificates.passphrase = tls.passphrase;
   // This throws for a wrong passphrase, and for a key that does not match the certificate, as in the middle of a

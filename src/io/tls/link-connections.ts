@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Connections } from '../transport/connections.js';
 import { TlsConnections, type TlsConnectionsOptions } from '../transport/tls-connections.js';
 import { type Certificates, listTlsFiles } from './tls-options.js';
-import { noteCertificates, readValidities } from './used-certificates.js';
+import { registerCertificates, readValidities } from './used-certificates.js';
 
 /**
  * Creates the TLS connections between nodes. Certificate files are loaded by `listen` and watched until its server
@@ -14,7 +14,7 @@ export function createLinkConnections(
 ): Connections {
   if (listTlsFiles(tls).length === 0) {
     const validities = readValidities(tls);
-    noteCertificates(options.clock, () => validities);
+    registerCertificates(options.clock, () => validities);
     return new TlsConnections({ ...options, ...tls });
   }
   const connections = new TlsConnections(options);

@@ -28,7 +28,7 @@ interface Use {
 const used = new WeakMap<Clock, Set<Use>>();
 
 /** Registers certificates as used by the node with this clock, until the returned function is called. */
-export function noteCertificates(
+export function registerCertificates(
   clock: Clock,
   current: Use['current'],
   failures: Use['failures'] = () => [],
@@ -59,10 +59,10 @@ export function listCertificateFailures(clock: Clock): readonly string[] {
  * A chain expires with its leaf or the leaf's issuer, because clients can do without a cross-signed root. A CA list
  * expires with its last certificate, because it contains old ones during a rotation.
  */
-export function readValidities(texts: Certificates, given: Certificates = {}): readonly Validity[] {
+export function readValidities(pems: Certificates, given: Certificates = {}): readonly Validity[] {
   return (['cert', 'ca'] as const).flatMap((field) => {
     // Node.js also accepts bytes and arrays.
-    const blocks = [texts[field]].join().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+    const blocks = [pems[field]].join().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
     const all = blocks.flatMap((block) => findValidity(block) ?? []);
     const decisive = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
     if (decisive === undefined) return [];

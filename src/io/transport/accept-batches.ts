@@ -23,14 +23,14 @@ const waitMsMax = 50;
  */
 export function batchAccepts<Accepted>(turns: AcceptTurns, accept: (one: Accepted) => void): (one: Accepted) => void {
   const held: Accepted[] = [];
-  const look = (seenCount: number, untilMs: number): void => {
+  const check = (seenCount: number, untilMs: number): void => {
     const { length } = held;
-    if (length > seenCount && length < batchMax && turns.now() < untilMs) turns.next(() => look(length, untilMs));
+    if (length > seenCount && length < batchMax && turns.now() < untilMs) turns.next(() => check(length, untilMs));
     else for (const one of held.splice(0)) accept(one);
   };
   return (one) => {
     if (held.push(one) > 1) return;
     const untilMs = turns.now() + waitMsMax;
-    turns.next(() => look(0, untilMs));
+    turns.next(() => check(0, untilMs));
   };
 }

@@ -19,7 +19,7 @@ export class AwakeLoop {
   readonly #awakeMaxMs: number;
   /** End of the current wait; `undefined` when there is none. */
   #until: MonotonicMs | undefined;
-  #isPlanned = false;
+  #isScheduled = false;
   /** Number of sends to ignore after the next wait that times out. */
   #skipNext = 1;
   /** Sends that are still to be ignored. */
@@ -38,7 +38,7 @@ export class AwakeLoop {
       return;
     }
     this.#until = after(this.#clock.now(), this.#awakeMaxMs);
-    this.#plan();
+    this.#scheduleTurn();
   }
 
   onReceived(): void {
@@ -48,16 +48,16 @@ export class AwakeLoop {
   }
 
   /** Schedules another turn, which makes the event loop poll for I/O instead of sleeping. */
-  #plan(): void {
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
+  #scheduleTurn(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     this.#clock.afterTurn(this.#onTurn);
   }
 
   readonly #onTurn = (): void => {
-    this.#isPlanned = false;
+    this.#isScheduled = false;
     if (this.#until === undefined) return;
-    if (this.#clock.now() < this.#until) return this.#plan();
+    if (this.#clock.now() < this.#until) return this.#scheduleTurn();
     this.#until = undefined;
     this.#skip = this.#skipNext;
     this.#skipNext = Math.min(this.#skipNext * 2, skipMax);

@@ -5,7 +5,7 @@ export interface Connections {
   /** Listens on an address; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing open. */
   listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer>;
   /**
-   * Connects to an address. Rejects with `unavailable` when that fails or takes longer than `timeoutMs`; `details` is a `DialFault`, and
+   * Connects to an address. Rejects with `unavailable` when that fails or takes longer than `timeoutMs`; `details` is a `DialFailure`, and
    * nothing stays open.
    */
   dial(to: Address, options: DialOptions): Promise<Connection>;
@@ -36,7 +36,7 @@ export interface DialOptions {
  * Why a dial failed. `refused`: the host is reachable, but nothing listens on the port. `silent`: no response in time.
  * `failed`: anything else.
  */
-export type DialFault = 'refused' | 'silent' | 'failed';
+export type DialFailure = 'refused' | 'silent' | 'failed';
 
 /** Listens on one address. */
 export interface ConnectionServer {

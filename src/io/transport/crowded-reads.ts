@@ -25,7 +25,7 @@ const startsPerTurn = waitingReadsPerTurn / 2;
  * Stops reading on all connections of a server when very many send at the same time, and restarts a limited number in
  * each turn. Otherwise Node.js would read all of them in one event loop turn, even the paused ones.
  */
-export class CrowdedReads {
+export class ReadThrottle {
   readonly #waitingReads: TurnBudget;
   readonly #slices: SliceQueue;
   readonly #started = new Set<Stream>();

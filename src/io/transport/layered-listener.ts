@@ -2,7 +2,7 @@ import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../../base/address.js';
 import type { Clock } from '../../base/clock.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { LimitedLog } from '../../base/limited-log.js';
 import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
@@ -14,10 +14,15 @@ import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
 import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
 import type { UnreadBytes } from './unread-bytes.js';
-import { type Stranger, type StrangerEnd, StrangerLimit, type StrangerOptions } from './stranger-limit.js';
+import {
+  type UnauthenticatedConnection,
+  type UnauthenticatedDropReason,
+  UnauthenticatedLimit,
+  type UnauthenticatedLimitOptions,
+} from './stranger-limit.js';
 
 /** An incoming connection, as it is passed from layer to layer. */
-export interface Arrival {
+export interface IncomingStream {
   readonly stream: Duplex;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
@@ -27,12 +32,12 @@ export interface Arrival {
  * Callbacks with which a layer passes a connection on or refuses it. If the connection ends first, neither is called.
  */
 export interface LayerExit {
-  readonly pass: (arrival: Arrival) => void;
+  readonly pass: (incoming: IncomingStream) => void;
   readonly refuse: (reason: string) => void;
 }
 
 /** One handshake that precedes the client's application data: the PROXY protocol, TLS or WebSocket. */
-export type Layer = (arrival: Arrival, exit: LayerExit) => void;
+export type Layer = (incoming: IncomingStream, exit: LayerExit) => void;
 
 export interface LayeredListenerOptions {
   readonly clock: Clock;
@@ -44,7 +49,7 @@ export interface LayeredListenerOptions {
   readonly handshakeMs: number;
   /** Maximum number of connections that are in a handshake. */
   readonly handshakesMax: number;
-  readonly port: StrangerOptions['port'];
+  readonly port: UnauthenticatedLimitOptions['port'];
 }
 
 /** A listener that runs each connection through a series of handshakes before accepting it. */
@@ -54,15 +59,15 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   readonly #options: LayeredListenerOptions;
   readonly #reading: ReadTimeSlice;
   readonly #log: LimitedLog;
-  readonly #pending = new Map<Socket, Stranger>();
-  readonly #strangers: StrangerLimit;
+  readonly #pending = new Map<Socket, UnauthenticatedConnection>();
+  readonly #unauthenticated: UnauthenticatedLimit;
 
   constructor(options: LayeredListenerOptions) {
     this.#options = options;
     this.#reading = new ReadTimeSlice(options.clock, deviceReading.readingMsMax);
     this.#log = new LimitedLog(options.logger, options.clock);
     const { port, handshakesMax: connectionsMax, handshakeMs: timeoutMs } = options;
-    this.#strangers = new StrangerLimit(options, { port, connectionsMax, timeoutMs });
+    this.#unauthenticated = new UnauthenticatedLimit(options, { port, connectionsMax, timeoutMs });
   }
 
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
@@ -75,7 +80,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       if (remote === undefined) socket.destroy();
       else this.#onSocket(socket, remote, accept);
     });
-    const failures = { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) };
+    const failures = { counter: countAcceptFailures(metrics), faults: new WarningLog(clock, logger) };
     const listening = await startListening(server, local, failures, true);
     const close = (): Promise<void> => {
       for (const socket of this.#pending.keys()) socket.destroy();
@@ -90,30 +95,34 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       this.#log.warn('the handshake of a client failed', { remote, reason });
       socket.destroy();
     };
-    const drop = (why: StrangerEnd): void => refuse(reasons[why]);
-    const takePlace = (from: string): boolean => {
+    const drop = (why: UnauthenticatedDropReason): void => refuse(reasons[why]);
+    const admit = (from: string): boolean => {
       this.#settle(socket);
       const before = socket.bytesRead;
-      const stranger = this.#strangers.enter({ remote: from, drop, countBytes: () => socket.bytesRead - before });
-      if (stranger === undefined) drop('full');
-      else this.#pending.set(socket, stranger);
-      return stranger !== undefined;
+      const admission = this.#unauthenticated.enter({
+        remote: from,
+        drop,
+        countBytes: () => socket.bytesRead - before,
+      });
+      if (admission === undefined) drop('full');
+      else this.#pending.set(socket, admission);
+      return admission !== undefined;
     };
-    const enter = (index: number, arrival: Arrival): void => {
+    const enter = (index: number, incoming: IncomingStream): void => {
       const layer = this.#options.layers[index];
       if (layer === undefined) this.#settle(socket);
       if (socket.destroyed) return;
-      if (layer === undefined) return accept(this.#wrap(arrival, socket));
-      const pass = (next: Arrival): void => {
+      if (layer === undefined) return accept(this.#wrap(incoming, socket));
+      const pass = (next: IncomingStream): void => {
         // After a PROXY header, count the connection against the client's address instead of the load balancer's.
-        if (next.remote === arrival.remote || takePlace(next.remote)) enter(index + 1, next);
+        if (next.remote === incoming.remote || admit(next.remote)) enter(index + 1, next);
       };
-      layer(arrival, { pass, refuse });
+      layer(incoming, { pass, refuse });
     };
     // Errors are not logged, because load balancer probes routinely reset their connections.
     socket.on('error', () => socket.destroy());
     socket.once('close', () => this.#settle(socket));
-    if (takePlace(remote)) enter(0, { stream: socket, remote, certificate: undefined });
+    if (admit(remote)) enter(0, { stream: socket, remote, certificate: undefined });
   }
 
   #settle(socket: Socket): void {
@@ -121,7 +130,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     this.#pending.delete(socket);
   }
 
-  #wrap({ stream, remote, certificate }: Arrival, socket: Socket): Connection {
+  #wrap({ stream, remote, certificate }: IncomingStream, socket: Socket): Connection {
     const handshakeBytes = socket.bytesRead;
     const connection = new SocketConnection({
       socket: stream,
@@ -144,7 +153,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   }
 }
 
-const reasons: Readonly<Record<StrangerEnd, string>> = {
+const reasons: Readonly<Record<UnauthenticatedDropReason, string>> = {
   full: 'too many connections are in their handshake',
   bytes: 'it sent too much',
   late: 'it took too long',

@@ -65,7 +65,7 @@ export class MemoryConnection implements Connection {
   #endArrived = false;
   #paused = false;
   /** True once `onClosed` has been called, or must never be called. */
-  #closeTold = false;
+  #isCloseReported = false;
   #flushPlanned = false;
   #pumpPlanned = false;
   /** True from a `write` until the following `onDrain`. */
@@ -141,7 +141,7 @@ export class MemoryConnection implements Connection {
    */
   crash(how: 'reset' | 'silent'): void {
     if (how === 'reset' && this.#closed === undefined) this.#sendReset();
-    this.#closeTold = true;
+    this.#isCloseReported = true;
     this.#handlers = undefined;
     if (this.#closed === undefined) this.#close('destroyed');
   }
@@ -158,7 +158,7 @@ export class MemoryConnection implements Connection {
       if (!this.#sendSome()) return;
     }
     if (this.#closed !== undefined || this.#outgoing.length > 0) return;
-    if (this.#drainOwed) this.#tell(this.#tellDrain);
+    if (this.#drainOwed) this.#defer(this.#notifyDrain);
     if (this.#writing === 'ending') this.#sendEnd();
   };
 
@@ -182,14 +182,14 @@ export class MemoryConnection implements Connection {
       const { host, peerHost } = this.#ends;
       delayMs = conditions.streamDelayMs(host, peerHost);
       if (delayMs === undefined) return this.#retryLater();
-      const wanted = conditions.chunkBytes(host, peerHost, count);
-      count = Math.max(1, Math.min(count, wanted));
+      const chunkBytes = conditions.chunkBytes(host, peerHost, count);
+      count = Math.max(1, Math.min(count, chunkBytes));
     }
     this.#retries = 0;
-    const piece = new Uint8Array(count);
-    this.#outgoing.takeInto(piece, count);
+    const chunk = new Uint8Array(count);
+    this.#outgoing.takeInto(chunk, count);
     this.#inFlightBytes += count;
-    if (peer !== undefined) this.#travel(delayMs, () => peer.#arriveBytes(piece));
+    if (peer !== undefined) this.#travel(delayMs, () => peer.#arriveBytes(chunk));
     return true;
   }
 
@@ -244,12 +244,12 @@ export class MemoryConnection implements Connection {
     this.#travel(delayMs, () => peer.#close('reset'));
   }
 
-  #arriveBytes(piece: Uint8Array): void {
+  #arriveBytes(chunk: Uint8Array): void {
     if (this.#closed !== undefined) {
       this.#sendReset();
       return;
     }
-    this.#arrived.push(piece);
+    this.#arrived.push(chunk);
     this.#pump();
   }
 
@@ -262,7 +262,7 @@ export class MemoryConnection implements Connection {
   #planPump(): void {
     if (this.#pumpPlanned) return;
     this.#pumpPlanned = true;
-    this.#tell(this.#pump);
+    this.#defer(this.#pump);
   }
 
   /**
@@ -279,7 +279,7 @@ export class MemoryConnection implements Connection {
       this.#peer?.confirm(count);
       this.#handlers.onBytes(receiveBuffer.subarray(0, count));
     }
-    if (this.#closed !== undefined) this.#tellClosed();
+    if (this.#closed !== undefined) this.#notifyClosed();
     else if (this.#endArrived && this.#arrived.length === 0) this.#takeEnd();
   };
 
@@ -304,23 +304,23 @@ export class MemoryConnection implements Connection {
     this.#cancelRetry?.();
     this.#cancelLinger?.();
     this.#ends.forget(this);
-    this.#tell(() => this.#tellClosed());
+    this.#defer(() => this.#notifyClosed());
   }
 
-  readonly #tellDrain = (): void => {
+  readonly #notifyDrain = (): void => {
     if (this.#closed !== undefined || this.#outgoing.length > 0 || !this.#drainOwed) return;
     this.#drainOwed = false;
     this.#handlers?.onDrain();
   };
 
-  #tellClosed(): void {
-    if (this.#closeTold || this.#handlers === undefined || this.#closed === undefined) return;
-    this.#closeTold = true;
+  #notifyClosed(): void {
+    if (this.#isCloseReported || this.#handlers === undefined || this.#closed === undefined) return;
+    this.#isCloseReported = true;
     this.#handlers.onClosed(this.#closed);
   }
 
   /** Calls `run` after this turn, once this side's host is able to process it. */
-  #tell(run: () => void): void {
+  #defer(run: () => void): void {
     this.#fabric.clock.afterTurn(() => this.#arriveAt(this.#ends.host, run));
   }
 

@@ -32,7 +32,7 @@ export interface MemoryHost {
  */
 export class MemoryNetwork {
   readonly #fabric: Fabric;
-  readonly #directory = new Directory();
+  readonly #hostTable = new HostTable();
 
   constructor(options: MemoryNetworkOptions) {
     this.#fabric = {
@@ -45,10 +45,10 @@ export class MemoryNetwork {
 
   /** Returns the host of this name, the same object each time. */
   host(name: string): MemoryHost {
-    const known = this.#directory.find(name);
+    const known = this.#hostTable.find(name);
     if (known !== undefined) return known;
-    const host = new Host(name, this.#fabric, this.#directory);
-    this.#directory.add(host);
+    const host = new Host(name, this.#fabric, this.#hostTable);
+    this.#hostTable.add(host);
     return host;
   }
 
@@ -58,7 +58,7 @@ export class MemoryNetwork {
    * conditions should cut the host off too.
    */
   crash(name: string, how: 'reset' | 'silent'): void {
-    this.#directory.find(name)?.crash(how);
+    this.#hostTable.find(name)?.crash(how);
   }
 }
 
@@ -66,7 +66,7 @@ export class MemoryNetwork {
  * Finds hosts by name and address. The whole network shares one cache of parsed addresses, because one per socket would
  * use far more memory.
  */
-class Directory {
+class HostTable {
   readonly #hosts = new Map<string, Host>();
   readonly #targets = new Map<string, Target>();
 
@@ -95,18 +95,18 @@ class Directory {
 class Target implements DatagramTarget {
   readonly host: string;
   readonly #port: number;
-  readonly #directory: Directory;
+  readonly #hostTable: HostTable;
   #found: Host | undefined;
 
-  constructor(directory: Directory, host: string, port: number) {
-    this.#directory = directory;
+  constructor(hostTable: HostTable, host: string, port: number) {
+    this.#hostTable = hostTable;
     this.host = host;
     this.#port = port;
   }
 
   findSocket(): MemorySocket | undefined {
     // A host may be created after the first datagram to it, and is never removed.
-    this.#found ??= this.#directory.find(this.host);
+    this.#found ??= this.#hostTable.find(this.host);
     return this.#found?.findSocket(this.#port);
   }
 }
@@ -114,16 +114,16 @@ class Target implements DatagramTarget {
 class Host implements MemoryHost, Datagrams, Connections {
   readonly name: string;
   readonly #fabric: Fabric;
-  readonly #directory: Directory;
+  readonly #hostTable: HostTable;
   readonly #sockets = new Map<number, MemorySocket>();
   readonly #servers = new Map<string, MemoryServer>();
   readonly #connections = new Set<MemoryConnection>();
   #nextPort = firstFreePort;
 
-  constructor(name: string, fabric: Fabric, directory: Directory) {
+  constructor(name: string, fabric: Fabric, hostTable: HostTable) {
     this.name = name;
     this.#fabric = fabric;
-    this.#directory = directory;
+    this.#hostTable = hostTable;
   }
 
   get datagrams(): Datagrams {
@@ -137,11 +137,11 @@ class Host implements MemoryHost, Datagrams, Connections {
   async bind(local: Address): Promise<DatagramSocket> {
     this.#checkLocal(local);
     const port = local.port === 0 ? this.#freePort((one) => this.#sockets.has(one)) : local.port;
-    if (this.#sockets.has(port)) throw bindError(local, taken());
+    if (this.#sockets.has(port)) throw bindError(local, addressInUseError());
     const socket = new MemorySocket(this.#fabric, {
       host: this.name,
       local: { host: local.host, port },
-      target: (to) => this.#directory.target(to),
+      target: (to) => this.#hostTable.target(to),
       forget: () => this.#sockets.delete(port),
     });
     this.#sockets.set(port, socket);
@@ -154,7 +154,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     const isTaken = (one: number): boolean => this.#servers.has(String(one));
     const port = local.port === 0 && !isPath ? this.#freePort(isTaken) : local.port;
     const key = isPath ? local.host : String(port);
-    if (this.#servers.has(key)) throw bindError(local, taken());
+    if (this.#servers.has(key)) throw bindError(local, addressInUseError());
     const server: MemoryServer = {
       local: { host: local.host, port },
       accept,
@@ -182,21 +182,21 @@ class Host implements MemoryHost, Datagrams, Connections {
       );
       const fate = conditions?.dialFate(this.name, peerHost) ?? 'open';
       if (fate === 'silence') return;
-      const answer = (run: () => void): void =>
-        this.#carry(
+      const respond = (run: () => void): void =>
+        this.#sendHandshake(
           peerHost,
           this.name,
           () => this.#atHost(this.name, run),
           () => open,
         );
-      this.#carry(
+      this.#sendHandshake(
         this.name,
         peerHost,
         () => {
           const own = this.#connect(to, peerHost, fate);
-          if (own === undefined) answer(() => settle(() => reject(dialError(to, 'refused'))));
+          if (own === undefined) respond(() => settle(() => reject(dialError(to, 'refused'))));
           // If the dial has timed out meanwhile, reset the connection, so that the other side does not keep it open.
-          else answer(() => (open ? settle(() => resolve(own)) : own.destroy()));
+          else respond(() => (open ? settle(() => resolve(own)) : own.destroy()));
         },
         () => open,
       );
@@ -224,7 +224,7 @@ class Host implements MemoryHost, Datagrams, Connections {
    * dialer's side, or `undefined` if refused.
    */
   #connect(to: Address, peerHost: string, fate: string): MemoryConnection | undefined {
-    const other = this.#directory.find(peerHost);
+    const other = this.#hostTable.find(peerHost);
     const server = other?.findServer(to.host.startsWith('/') ? to.host : String(to.port));
     if (fate === 'swallow') return this.#newConnection(peerHost, targetToText(to));
     if (fate === 'refuse' || other === undefined || server === undefined) return undefined;
@@ -254,9 +254,9 @@ class Host implements MemoryHost, Datagrams, Connections {
   }
 
   /**
-   * Sends one packet of the handshake, retransmitting with backoff until it gets through or `isWanted` returns false.
+   * Sends one packet of the handshake, retransmitting with backoff until it gets through or `isPending` returns false.
    */
-  #carry(from: string, to: string, run: () => void, isWanted: () => boolean): void {
+  #sendHandshake(from: string, to: string, run: () => void, isPending: () => boolean): void {
     const { clock, conditions } = this.#fabric;
     if (conditions === undefined) {
       clock.afterTurn(run);
@@ -264,7 +264,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     }
     let waitMs = handshakeRetryMs;
     const attempt = (): void => {
-      if (!isWanted()) return;
+      if (!isPending()) return;
       const delayMs = conditions.streamDelayMs(from, to);
       clock.setTimer(after(clock.now(), delayMs ?? waitMs), delayMs === undefined ? attempt : run);
       waitMs *= 2;
@@ -302,6 +302,6 @@ const handshakeRetryMs = 1000;
 
 const wildcards: ReadonlySet<string> = new Set(['0.0.0.0', '::', '']);
 
-function taken(): Error {
+function addressInUseError(): Error {
   return Object.assign(new Error('address already in use'), { code: 'EADDRINUSE' });
 }

@@ -150,11 +150,11 @@ export class NameCache {
     entry.failingSince ??= now;
     if (entry.hasWarned || now - entry.failingSince < warnAfterMs) return;
     entry.hasWarned = true;
-    this.#deps.logger.warn(unresolvedText, { host: entry.name, reason });
+    this.#deps.logger.warn(unresolvedMessage, { host: entry.name, reason });
   }
 }
 
-const unresolvedText =
+const unresolvedMessage =
   'the host name of a node does not resolve, so gossip may not reach it: if that node runs, check its option advertise and the DNS of this machine';
 
 function release(entry: Entry): void {

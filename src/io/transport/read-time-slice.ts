@@ -76,10 +76,10 @@ export class ReadTimeSlice {
   #beginTurn(begunAt = this.#clock.now()): void {
     this.#isTurn = true;
     this.#begunAt = begunAt;
-    this.#clock.afterTurn(this.#takeTurns);
+    this.#clock.afterTurn(this.#runQueuedReads);
   }
 
-  readonly #takeTurns = (): void => {
+  readonly #runQueuedReads = (): void => {
     this.#isSpent = false;
     if (this.#waiting.length === 0) {
       this.#isTurn = false;
@@ -109,5 +109,5 @@ export class ReadTimeSlice {
    * Waits for the end of the next turn. That takes two calls of `afterTurn`, because one at the end of a turn still
    * runs in that turn.
    */
-  readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#takeTurns);
+  readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#runQueuedReads);
 }

@@ -6,7 +6,7 @@ import { ByteQueue } from './byte-queue.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 import { findSystemCode } from './transport-errors.js';
 import { SlowReader, type UnreadBytes } from './unread-bytes.js';
-import { writeAtOnce } from './write-at-once.js';
+import { writeDirectly } from './write-at-once.js';
 
 export interface SocketConnectionDeps {
   readonly socket: Duplex;
@@ -55,9 +55,9 @@ export class SocketConnection implements InnerConnection {
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
-  readonly #atOnceBytesMax: number;
+  readonly #directWriteBytesMax: number;
   /** Received bytes that have not been delivered yet. */
-  readonly #held = new ByteQueue();
+  readonly #received = new ByteQueue();
   readonly #unread: UnreadBytes | undefined;
   /** Accounts for this connection's unsent bytes in `#unread`. Created when the first write has to be buffered. */
   #reader: SlowReader | undefined;
@@ -76,7 +76,7 @@ export class SocketConnection implements InnerConnection {
   #readsLater = false;
   /** True if `take` has stopped the socket, which `#deliver` must resume. */
   #isReadingStopped = false;
-  #isDeliverPlanned = false;
+  #isDeliveryScheduled = false;
 
   constructor(deps: SocketConnectionDeps) {
     this.remote = deps.remote;
@@ -90,7 +90,7 @@ export class SocketConnection implements InnerConnection {
     this.#awake = deps.awake;
     this.#reset = deps.reset;
     this.#unread = deps.unread;
-    this.#atOnceBytesMax = deps.atOnceBytesMax ?? 0;
+    this.#directWriteBytesMax = deps.atOnceBytesMax ?? 0;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
     });
@@ -107,7 +107,7 @@ export class SocketConnection implements InnerConnection {
 
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open' || bytes.length === 0) return;
-    const taken = bytes.length <= this.#atOnceBytesMax ? writeAtOnce(this.#socket, bytes) : 0;
+    const taken = bytes.length <= this.#directWriteBytesMax ? writeDirectly(this.#socket, bytes) : 0;
     if (taken < bytes.length) this.#writeRest(bytes, taken);
     this.#awake?.onSent();
   }
@@ -118,7 +118,7 @@ export class SocketConnection implements InnerConnection {
    */
   #writeRest(bytes: Uint8Array, taken: number): void {
     const rest = taken === 0 ? bytes : bytes.subarray(taken);
-    const isShared = bytes.length > sharedBytesMin && bytes.length <= this.#atOnceBytesMax;
+    const isShared = bytes.length > sharedBytesMin && bytes.length <= this.#directWriteBytesMax;
     const reader = isShared ? this.#findReader() : undefined;
     if (reader === undefined) this.#socket.write(rest, this.#onWritten);
     else this.#writeShared(reader, bytes, rest);
@@ -148,7 +148,7 @@ export class SocketConnection implements InnerConnection {
 
   listen(handlers: ConnectionHandlers): void {
     this.#handlers = handlers;
-    this.#planDeliver();
+    this.#scheduleDelivery();
   }
 
   pause(): void {
@@ -158,7 +158,7 @@ export class SocketConnection implements InnerConnection {
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#planDeliver();
+    this.#scheduleDelivery();
   }
 
   readLater(): void {
@@ -199,7 +199,7 @@ export class SocketConnection implements InnerConnection {
     const isEnding = this.#state === 'ending';
     this.#state = 'destroyed';
     this.#reader?.end();
-    this.#held.clear();
+    this.#received.clear();
     // A socket that is shutting down cannot be reset any more.
     if (isEnding) this.#socket.destroy();
     else this.#reset();
@@ -212,25 +212,25 @@ export class SocketConnection implements InnerConnection {
   take(bytes: Uint8Array): boolean {
     if (this.#isOver()) return true;
     this.#awake?.onReceived();
-    if (this.#handlers !== undefined && !this.#isPaused && this.#held.length === 0) {
+    if (this.#handlers !== undefined && !this.#isPaused && this.#received.length === 0) {
       const isTaken = this.#reading.mayRead();
       if (isTaken) this.#handlers.onBytes(bytes);
-      else this.#held.push(bytes.slice());
-      if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#restReading();
+      else this.#received.push(bytes.slice());
+      if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#delayReading();
       // The time slice is used up, so this connection queues for a later turn.
       this.#isReadingStopped = true;
-      this.#planDeliver();
+      this.#scheduleDelivery();
       return false;
     }
-    this.#held.push(bytes.slice());
-    this.#isReadingStopped = this.#held.length >= this.#heldBytesMax;
+    this.#received.push(bytes.slice());
+    this.#isReadingStopped = this.#received.length >= this.#heldBytesMax;
     return !this.#isReadingStopped;
   }
 
-  #restReading(): false {
+  #delayReading(): false {
     this.#readsLater = false;
     this.#isReadingStopped = true;
-    this.#clock.setTimer(after(this.#clock.now(), 1), () => this.#planDeliver());
+    this.#clock.setTimer(after(this.#clock.now(), 1), () => this.#scheduleDelivery());
     return false;
   }
 
@@ -238,22 +238,22 @@ export class SocketConnection implements InnerConnection {
     return this.#state !== 'open' && this.#state !== 'ending';
   }
 
-  #planDeliver(): void {
-    if (this.#isDeliverPlanned) return;
-    this.#isDeliverPlanned = true;
+  #scheduleDelivery(): void {
+    if (this.#isDeliveryScheduled) return;
+    this.#isDeliveryScheduled = true;
     this.#reading.readLater(this.#deliver);
   }
 
   /** Delivers the buffered bytes, resumes reading, and reports a close that followed the bytes. */
   readonly #deliver = (): void => {
-    this.#isDeliverPlanned = false;
+    this.#isDeliveryScheduled = false;
     if (this.#handlers === undefined) return;
-    if (!this.#isPaused && this.#held.length > 0) {
-      const bytes = new Uint8Array(this.#held.length);
-      this.#held.takeInto(bytes, bytes.length);
+    if (!this.#isPaused && this.#received.length > 0) {
+      const bytes = new Uint8Array(this.#received.length);
+      this.#received.takeInto(bytes, bytes.length);
       this.#handlers.onBytes(bytes);
     }
-    if (this.#isReadingStopped && this.#held.length < this.#heldBytesMax && !this.#isOver()) {
+    if (this.#isReadingStopped && this.#received.length < this.#heldBytesMax && !this.#isOver()) {
       this.#isReadingStopped = false;
       this.#socket.resume();
     }
@@ -273,13 +273,13 @@ export class SocketConnection implements InnerConnection {
     this.#reader?.end();
     this.#end = this.#state === 'destroyed' ? 'destroyed' : failureToEnd(this.#failure);
     this.#state = 'closed';
-    if (this.#end !== 'ended') this.#held.clear();
+    if (this.#end !== 'ended') this.#received.clear();
     this.#reading.runSoon(() => this.#reportClosed());
   }
 
   /** Calls `onClosed`. A graceful close is reported after the buffered bytes; after a failure, they are discarded. */
   #reportClosed(): void {
-    if (this.#state !== 'closed' || this.#handlers === undefined || this.#held.length > 0) return;
+    if (this.#state !== 'closed' || this.#handlers === undefined || this.#received.length > 0) return;
     this.#state = 'reported';
     this.#handlers.onClosed(this.#end);
   }

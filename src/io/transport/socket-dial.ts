@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { after, type Clock } from '../../base/clock.js';
-import type { DialFault } from './connections.js';
+import type { DialFailure } from './connections.js';
 import { dialError, findSystemCode, listAttemptErrors } from './transport-errors.js';
 
 /** One attempt to connect: `S` is the kind of socket, `T` the connection that the caller creates from it. */
@@ -36,14 +36,14 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
       socket.off('error', onError);
       socket.off(dial.event, onReady);
     };
-    const fail = (fault: DialFault, cause?: unknown): void => {
+    const fail = (failure: DialFailure, cause?: unknown): void => {
       settle();
       // Without a listener, a later error of this socket would end the process.
       socket.on('error', () => undefined);
       socket.destroy();
-      reject(dialError(dial.to, fault, cause));
+      reject(dialError(dial.to, failure, cause));
     };
-    const onError = (cause: unknown): void => fail(toFault(cause), cause);
+    const onError = (cause: unknown): void => fail(classifyDialError(cause), cause);
     const onReady = (): void => {
       if (isSelfConnected(socket)) {
         fail('refused');
@@ -63,11 +63,11 @@ export function awaitDial<S extends Socket, T>(dial: SocketDial<S, T>): Promise<
  * Classifies a connect error. A refusal is evidence that a node is dead, so the result is `refused` only if every
  * routable address of the name has refused.
  */
-function toFault(cause: unknown): DialFault {
+function classifyDialError(cause: unknown): DialFailure {
   const found = listAttemptErrors(cause)
     .map((error) => findSystemCode(error) ?? '')
     .filter((code) => !noRouteCodes.has(code))
-    .map((code) => faults[code] ?? 'failed');
+    .map((code) => failuresByCode[code] ?? 'failed');
   if (found.length === 0 || found.includes('failed')) return 'failed';
   return found.includes('silent') ? 'silent' : 'refused';
 }
@@ -76,7 +76,7 @@ function toFault(cause: unknown): DialFault {
 const noRouteCodes: ReadonlySet<string> = new Set(['ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 /** A missing socket file means the same as a refused connection: no program listens. */
-const faults: Readonly<Record<string, DialFault>> = {
+const failuresByCode: Readonly<Record<string, DialFailure>> = {
   ECONNREFUSED: 'refused',
   ENOENT: 'refused',
   ETIMEDOUT: 'silent',

@@ -1,7 +1,7 @@
 import type { Server } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { readField } from '../../base/errors.js';
-import type { FaultLog } from '../../base/fault-log.js';
+import type { WarningLog } from '../../base/fault-log.js';
 import { textToBytes } from '../../base/text.js';
 import type { ConnectionServer } from './connections.js';
 import type { Counter } from '../metrics/api.js';
@@ -12,7 +12,7 @@ import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 /** The counter and the log for the errors of a listening server. */
 export interface ListenFailures {
   readonly counter: Counter;
-  readonly faults: FaultLog;
+  readonly faults: WarningLog;
 }
 
 /** Makes a Node server listen on an address or a socket path. Later errors of the server are counted and logged. */
@@ -32,7 +32,7 @@ export function startListening(
       reject(bindError(local, cause));
     };
     server.once('error', fail);
-    refuseLastFiles(server, isForClients ? 'clients' : 'operators', failures);
+    enforceFileReserve(server, isForClients ? 'clients' : 'operators', failures);
     const sockets = new PortSockets(server);
     const close = (): Promise<void> => {
       sockets.close();
@@ -44,7 +44,7 @@ export function startListening(
       server.on('error', (error) => {
         failures.counter.add();
         const address = targetToText(local);
-        failures.faults.warn(acceptFailedText, address, { address, reason: findSystemCode(error) });
+        failures.faults.warn(acceptFailedMessage, address, { address, reason: findSystemCode(error) });
       });
       resolve({ local: boundAddress(server, local), close });
     });
@@ -61,10 +61,10 @@ export function startListening(
 }
 
 /** Applies `keepFileReserve` to a server, and counts and logs each refused connection. */
-export function refuseLastFiles(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
+export function enforceFileReserve(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
   keepFileReserve(server, users, (filesMax) => {
     counter.add();
-    faults.warn(lastFilesText, users, { filesMax });
+    faults.warn(fileReserveMessage, users, { filesMax });
   });
 }
 
@@ -78,9 +78,9 @@ export function isClusterWorker(): boolean {
   return readField(process.getBuiltinModule('node:cluster'), 'isWorker') === true;
 }
 
-const lastFilesText =
+const fileReserveMessage =
   'a connection was closed, because the node needs its last open files itself: raise the limit of open files of this process (ulimit -n)';
-const acceptFailedText =
+const acceptFailedMessage =
   'a connection could not be accepted, usually because too many files are open: raise the limit of open files of this process (ulimit -n)';
 
 /**

@@ -1,5 +1,5 @@
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { remoteToSource } from '../../base/ip-range.js';
 import type { Logger } from '../../base/logger.js';
 import { every } from '../../base/time/every.js';
@@ -8,14 +8,14 @@ import type { Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { transportMetrics } from './transport-metrics.js';
 
-export interface StrangerParts {
+export interface UnauthenticatedLimitDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics?: Metrics | undefined;
 }
 
 /** The limits of one port. */
-export interface StrangerOptions {
+export interface UnauthenticatedLimitOptions {
   /** The kind of port, for logs and metrics. */
   readonly port: 'cluster' | 'console' | 'mqtt' | 'devices' | 'files';
   /**
@@ -36,10 +36,10 @@ export interface StrangerOptions {
  * Why a connection is closed before its login: the port is `full`, the budget of `bytes` is exceeded, or the login is
  * `late`.
  */
-export type StrangerEnd = 'full' | 'bytes' | 'late';
+export type UnauthenticatedDropReason = 'full' | 'bytes' | 'late';
 
 /** The handle of a connection that has not logged in yet. */
-export interface Stranger {
+export interface UnauthenticatedConnection {
   /** Counts received bytes. */
   addReceivedBytes(bytes: number): void;
   /** Releases the slot, because the connection has logged in or ended. Idempotent. */
@@ -47,16 +47,16 @@ export interface Stranger {
 }
 
 /** An unauthenticated connection whose real address may become known later. */
-export interface MovableStranger extends Stranger {
+export interface MovableUnauthenticatedConnection extends UnauthenticatedConnection {
   /** Moves the connection to the address that a proxy has reported. Its byte count and deadline are unchanged. */
   moveTo(remote: string): void;
 }
 
 /** A new connection that requests a slot. */
-export interface Newcomer {
+export interface NewConnection {
   readonly remote: string;
   /** Closes the connection immediately. */
-  readonly drop: (why: StrangerEnd) => void;
+  readonly drop: (why: UnauthenticatedDropReason) => void;
   /**
    * Returns the total bytes received, for a connection that TLS, HTTP or WebSocket reads first. It is polled ten times
    * per second.
@@ -65,12 +65,12 @@ export interface Newcomer {
 }
 
 /** Allowance of each connection, enough for a typical login. Only bytes beyond it count against `extraBytesMax`. */
-const ownBytes = 4096;
-const extraBytesLeast = 16 * 1024 * 1024;
+const allowanceBytes = 4096;
+const extraBytesMin = 16 * 1024 * 1024;
 const countEveryMs = 100;
 
 interface Entry {
-  readonly newcomer: Newcomer;
+  readonly newcomer: NewConnection;
   source: Source;
   bytes: number;
   cancelTimer: CancelTimer | undefined;
@@ -94,49 +94,52 @@ interface Source {
  * evicted first, otherwise the oldest. When the shared byte budget is exceeded, the connections above their allowance
  * are closed, in the order in which they exceeded it.
  */
-export class StrangerLimit {
-  readonly #parts: StrangerParts;
-  readonly #options: StrangerOptions;
-  readonly #log: FaultLog;
+export class UnauthenticatedLimit {
+  readonly #deps: UnauthenticatedLimitDeps;
+  readonly #options: UnauthenticatedLimitOptions;
+  readonly #log: WarningLog;
   readonly #sources = new Map<string, Source>();
   /** The addresses, grouped by their number of connections. `#largestSize` is the highest key, or 0. */
   readonly #sourcesBySize = new Map<number, Set<Source>>();
-  /** Connections that have sent more than `ownBytes`. */
+  /** Connections that have sent more than `allowanceBytes`. */
   readonly #large = new Set<Entry>();
   /** Connections whose `countBytes` is polled. */
   readonly #counted = new Set<Entry>();
   #largestSize = 0;
   #size = 0;
-  /** Sum over all connections of the bytes beyond `ownBytes`. */
+  /** Sum over all connections of the bytes beyond `allowanceBytes`. */
   #extraBytes = 0;
   #cancelCounting: CancelTimer | undefined;
 
-  constructor(parts: StrangerParts, options: StrangerOptions) {
-    this.#parts = parts;
+  constructor(deps: UnauthenticatedLimitDeps, options: UnauthenticatedLimitOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#log = new FaultLog(parts.clock, parts.logger);
+    this.#log = new WarningLog(deps.clock, deps.logger);
   }
 
   /**
    * Assigns a slot to a connection. Returns `undefined` if there is none, and the caller must then close the
    * connection.
    */
-  enter(newcomer: Newcomer, timeoutMs: number | undefined = this.#options.timeoutMs): MovableStranger | undefined {
-    const { clock } = this.#parts;
+  enter(
+    connection: NewConnection,
+    timeoutMs: number | undefined = this.#options.timeoutMs,
+  ): MovableUnauthenticatedConnection | undefined {
+    const { clock } = this.#deps;
     const { connectionsMax = Infinity } = this.#options;
-    if (this.#size >= connectionsMax && !this.makeSpace(newcomer.remote)) return undefined;
-    const source = this.#toSource(newcomer.remote);
-    const entry: Entry = { newcomer, source, bytes: 0, cancelTimer: undefined };
+    if (this.#size >= connectionsMax && !this.makeSpace(connection.remote)) return undefined;
+    const source = this.#toSource(connection.remote);
+    const entry: Entry = { newcomer: connection, source, bytes: 0, cancelTimer: undefined };
     this.#join(entry, true);
     if (timeoutMs !== undefined) {
       entry.cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#drop(entry, 'late'));
     }
-    if (newcomer.countBytes !== undefined) {
+    if (connection.countBytes !== undefined) {
       this.#counted.add(entry);
       this.#cancelCounting ??= every(clock, countEveryMs, () => this.#countAll());
     }
     return {
-      addReceivedBytes: (bytes) => this.#hear(entry, entry.bytes + bytes),
+      addReceivedBytes: (bytes) => this.#updateBytes(entry, entry.bytes + bytes),
       moveTo: (remote) => this.#move(entry, remote),
       leave: () => void this.#remove(entry),
     };
@@ -205,24 +208,24 @@ export class StrangerLimit {
   }
 
   #countAll(): void {
-    for (const entry of this.#counted) this.#hear(entry, entry.newcomer.countBytes?.() ?? 0);
+    for (const entry of this.#counted) this.#updateBytes(entry, entry.newcomer.countBytes?.() ?? 0);
   }
 
-  #hear(entry: Entry, total: number): void {
+  #updateBytes(entry: Entry, total: number): void {
     if (total <= entry.bytes || !entry.source.all.has(entry)) return;
     entry.source.silent.delete(entry);
     this.#extraBytes += extraOf(total) - extraOf(entry.bytes);
     entry.bytes = total;
-    if (total <= ownBytes) return;
+    if (total <= allowanceBytes) return;
     this.#large.add(entry);
-    const bytesMax = Math.max(extraBytesLeast, this.#options.extraBytesMax ?? 0);
+    const bytesMax = Math.max(extraBytesMin, this.#options.extraBytesMax ?? 0);
     for (const oldest of this.#large) {
       if (this.#extraBytes <= bytesMax) return;
       this.#drop(oldest, 'bytes');
     }
   }
 
-  #drop(entry: Entry, why: StrangerEnd): void {
+  #drop(entry: Entry, why: UnauthenticatedDropReason): void {
     if (!this.#remove(entry)) return;
     this.#report(entry.source.name, why);
     entry.newcomer.drop(why);
@@ -251,20 +254,20 @@ export class StrangerLimit {
     this.#size += change;
   }
 
-  #report(address: string, reason: StrangerEnd): void {
+  #report(address: string, reason: UnauthenticatedDropReason): void {
     const { port } = this.#options;
-    const { metrics = noMetrics } = this.#parts;
+    const { metrics = noMetrics } = this.#deps;
     transportMetrics.strangersDropped.in(metrics, { port, reason }).add();
     // Timeouts are not logged: port scans and browsers leave connections unused, which needs no action.
-    if (reason !== 'late') this.#log.warn(texts[reason], port, { port, address });
+    if (reason !== 'late') this.#log.warn(messages[reason], port, { port, address });
   }
 }
 
 function extraOf(bytes: number): number {
-  return Math.max(0, bytes - ownBytes);
+  return Math.max(0, bytes - allowanceBytes);
 }
 
-const texts = {
+const messages = {
   full: 'a port is full, and closes connections that have not logged in: if you do not know the address, block it in the firewall',
   bytes:
     'connections that have not logged in send too much, and are closed: if you do not know the address, block it in the firewall',

@@ -1,7 +1,7 @@
 import { connect, createServer, Socket, type SocketConstructorOpts } from 'node:net';
 import { type Address, addressToText } from '../../base/address.js';
 import type { Clock } from '../../base/clock.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { batchAccepts } from './accept-batches.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
@@ -65,7 +65,7 @@ export class TcpConnections implements Connections {
   readonly #lingerMs: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #failures: ListenFailures;
-  readonly #atOnceBytesMax: number;
+  readonly #directWriteBytesMax: number;
   readonly #isForClients: boolean;
   readonly #unread: UnreadBytes | undefined;
   readonly #buffer: Uint8Array;
@@ -75,11 +75,11 @@ export class TcpConnections implements Connections {
     this.#clock = options.clock;
     this.#lingerMs = options.lingerMs ?? lingerDefaultMs;
     this.#awake = options.awake;
-    this.#atOnceBytesMax = options.writesAtOnce === true ? Number.POSITIVE_INFINITY : shortBytesMax;
+    this.#directWriteBytesMax = options.writesAtOnce === true ? Number.POSITIVE_INFINITY : shortBytesMax;
     this.#isForClients = options.isForClients ?? false;
     this.#unread = options.unread;
-    const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
-    this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults };
+    const errorLog = new WarningLog(options.clock, options.logger ?? silentLogger);
+    this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults: errorLog };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
     this.#reading = new ReadTimeSlice(options.clock, options.readingMsMax ?? readingMsMax);
   }
@@ -88,10 +88,10 @@ export class TcpConnections implements Connections {
     const open = ([accepted, remote]: readonly [Socket, string]): void => {
       // The port was closed while the connection waited for its batch.
       if (!server.listening) return void accepted.destroy();
-      const intake = new Intake(this.#buffer);
-      const socket = adopt(accepted, intake);
+      const reader = new SharedBufferReader(this.#buffer);
+      const socket = adopt(accepted, reader);
       throttleEnd(socket, this.#clock);
-      return accept(this.#wrap(socket, intake, remote, this.#unread));
+      return accept(this.#wrap(socket, reader, remote, this.#unread));
     };
     const clock = this.#clock;
     // Call `afterTurn` twice, because the clock drains its queue twice at the end of each turn.
@@ -108,8 +108,8 @@ export class TcpConnections implements Connections {
 
   async dial(to: Address, options: DialOptions): Promise<Connection> {
     if (isLongPath(to)) throw dialError(to, 'failed', 'the socket path is too long');
-    const intake = new Intake(this.#buffer);
-    const { onread } = intake;
+    const reader = new SharedBufferReader(this.#buffer);
+    const { onread } = reader;
     return awaitDial({
       to,
       clock: this.#clock,
@@ -119,11 +119,11 @@ export class TcpConnections implements Connections {
         to.host.startsWith('/')
           ? connect({ path: to.host, onread })
           : connect({ host: to.host, port: to.port, noDelay: true, onread }),
-      wrap: (socket) => this.#wrap(socket, intake, remoteOf(socket) ?? to.host),
+      wrap: (socket) => this.#wrap(socket, reader, remoteOf(socket) ?? to.host),
     });
   }
 
-  #wrap(socket: Socket, intake: Intake, remote: string, unread?: UnreadBytes): SocketConnection {
+  #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: UnreadBytes): SocketConnection {
     const connection = new SocketConnection({
       socket,
       clock: this.#clock,
@@ -133,11 +133,11 @@ export class TcpConnections implements Connections {
       awake: this.#awake,
       remote,
       certificate: undefined,
-      atOnceBytesMax: this.#atOnceBytesMax,
+      atOnceBytesMax: this.#directWriteBytesMax,
       unread,
       reset: () => resetSocket(socket),
     });
-    intake.connection = connection;
+    reader.connection = connection;
     return connection;
   }
 }
@@ -162,7 +162,7 @@ export function remoteOf(socket: Socket): string | undefined {
 }
 
 /** Passes the bytes that a socket reads into the shared buffer to its connection. */
-class Intake {
+class SharedBufferReader {
   connection: SocketConnection | undefined;
   readonly onread: { buffer: Uint8Array; callback: (length: number, buffer: Uint8Array) => boolean };
 
@@ -177,23 +177,23 @@ class Intake {
  * of a receiver's CPU time, but Node.js offers it only for outgoing sockets. Node.js itself moves handles between
  * processes in this way. If a version of Node.js has no `_handle`, the accepted socket is read through `data` events.
  */
-function adopt(accepted: Socket, intake: Intake): Socket {
+function adopt(accepted: Socket, reader: SharedBufferReader): Socket {
   const handle: unknown = Reflect.get(accepted, '_handle');
-  if (typeof handle !== 'object' || handle === null) return readByEvents(accepted, intake);
+  if (typeof handle !== 'object' || handle === null) return readByEvents(accepted, reader);
   Reflect.set(accepted, '_handle', null);
   // Without a handle this only removes the socket from its server.
   accepted.destroy();
-  const options: SocketConstructorOpts & { handle: object; onread: Intake['onread'] } = {
+  const options: SocketConstructorOpts & { handle: object; onread: SharedBufferReader['onread'] } = {
     handle,
-    onread: intake.onread,
+    onread: reader.onread,
   };
   return new Socket(options).setNoDelay(true);
 }
 
-function readByEvents(socket: Socket, intake: Intake): Socket {
+function readByEvents(socket: Socket, reader: SharedBufferReader): Socket {
   socket.on('data', (chunk: Buffer) => {
     const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
-    if (intake.connection?.take(bytes) === false) socket.pause();
+    if (reader.connection?.take(bytes) === false) socket.pause();
   });
   return socket.resume();
 }

@@ -2,7 +2,7 @@ import type { DatagramHandler } from './datagrams.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 
 /** Maximum size of the datagram queue of one port. Each datagram counts as its length plus `overheadBytes`. */
-const waitingBytesMax = 4 * 1024 * 1024;
+const queuedBytesMax = 4 * 1024 * 1024;
 /** Estimated memory of the objects that hold one queued datagram. */
 const overheadBytes = 400;
 
@@ -16,19 +16,19 @@ export function throttleDatagrams(
   handle: DatagramHandler,
   onDropped: (from: string) => void,
 ): DatagramHandler {
-  let waitingBytes = 0;
+  let queuedBytes = 0;
   return (from, bytes) => {
-    if (waitingBytes === 0 && reading.mayRead()) {
+    if (queuedBytes === 0 && reading.mayRead()) {
       handle(from, bytes);
       return void reading.mayReadMore();
     }
     const cost = bytes.length + overheadBytes;
-    if (waitingBytes + cost > waitingBytesMax) return onDropped(from);
-    const kept = bytes.slice();
-    waitingBytes += cost;
+    if (queuedBytes + cost > queuedBytesMax) return onDropped(from);
+    const queued = bytes.slice();
+    queuedBytes += cost;
     return reading.readLater(() => {
-      waitingBytes -= cost;
-      handle(from, kept);
+      queuedBytes -= cost;
+      handle(from, queued);
     });
   };
 }

@@ -32,7 +32,7 @@ function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
       if (chunk !== null || budget.take(1)) return findInherited(this).push.call(this, chunk, encoding);
       endedSockets.add(this);
-      waitForTurn(budget, this, undefined);
+      deferClose(budget, this, undefined);
       return false;
     },
     destroy(this: Socket, ...given: [error?: Error]): Socket {
@@ -42,13 +42,13 @@ function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
       // the owner drop the bytes received before the EOF.
       if (syscall === 'write' && endedSockets.has(this)) return findInherited(this).destroy.call(this);
       if (syscall !== 'read' || budget.take(1)) return findInherited(this).destroy.apply(this, given);
-      waitForTurn(budget, this, error);
+      deferClose(budget, this, error);
       return this;
     },
   };
 }
 
-function waitForTurn(budget: TurnBudget, socket: Socket, error: Error | undefined): void {
+function deferClose(budget: TurnBudget, socket: Socket, error: Error | undefined): void {
   void budget.runLater(1, () => {
     if (socket.destroyed) return;
     if (error === undefined) {

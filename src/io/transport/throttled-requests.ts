@@ -5,12 +5,12 @@ import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
 import { readField } from '../../base/errors.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
-import { CrowdedReads } from './crowded-reads.js';
+import { ReadThrottle } from './crowded-reads.js';
 
 /** Parsing budget per event loop turn, in lines. A header is one line, and a chunk of a chunked body is two. */
 const linesPerTurn = 2048;
 /** Maximum number of lines passed to the parser in one call. */
-const linesPerPiece = 256;
+const linesPerChunk = 256;
 /** Fixed cost in lines of each parser call, because the call may complete the headers of a request. */
 const requestLines = 24;
 const lineFeed = 10;
@@ -25,7 +25,7 @@ const lineFeed = 10;
  */
 export function throttleRequests(server: Server, clock: Clock, openMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);
-  const reads = new CrowdedReads(clock);
+  const reads = new ReadThrottle(clock);
   const feeds = new WeakMap<Duplex, ParserFeed>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (stream: Duplex) => {
     feeds.set(stream, new ParserFeed(stream, budget, reads, openMax));
@@ -40,7 +40,7 @@ export function throttleRequests(server: Server, clock: Clock, openMax: number):
 class ParserFeed {
   readonly #stream: Duplex;
   readonly #budget: TurnBudget;
-  readonly #reads: CrowdedReads;
+  readonly #reads: ReadThrottle;
   readonly #openMax: number;
   readonly #parse: (bytes: Buffer) => void;
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
@@ -49,7 +49,7 @@ class ParserFeed {
   /** Remaining bytes of a body with a known length. They are not charged to the budget. */
   #bodyBytes = 0;
 
-  constructor(stream: Duplex, budget: TurnBudget, reads: CrowdedReads, openMax: number) {
+  constructor(stream: Duplex, budget: TurnBudget, reads: ReadThrottle, openMax: number) {
     this.#stream = stream;
     this.#budget = budget;
     this.#reads = reads;
@@ -65,7 +65,7 @@ class ParserFeed {
   onRequest(request: IncomingMessage, response: ServerResponse): void {
     this.#open += 1;
     this.#bodyBytes = Number(request.headers['content-length'] ?? 0);
-    response.on('finish', this.#onAnswered);
+    response.on('finish', this.#onResponseFinished);
   }
 
   readonly #onBytes = (bytes: Buffer): void => {
@@ -73,7 +73,7 @@ class ParserFeed {
     let rest = bytes;
     // Once the writable side has ended, no response can be sent, so further requests are not parsed.
     while (rest.length > 0 && !stream.destroyed && !stream.writableEnded) {
-      const length = this.#takePiece(rest);
+      const length = this.#takeChunk(rest);
       if (length === 0) return stream.pause().unshift(rest);
       this.#parse(rest.subarray(0, length));
       rest = rest.subarray(length);
@@ -87,7 +87,7 @@ class ParserFeed {
   /**
    * Returns the number of bytes that may be parsed now. If that is 0, the stream is resumed when parsing may continue.
    */
-  #takePiece(bytes: Buffer): number {
+  #takeChunk(bytes: Buffer): number {
     if (this.#state === 'waitsForTurn') return 0;
     if (this.#bodyBytes > 0) {
       const length = Math.min(this.#bodyBytes, bytes.length);
@@ -98,7 +98,7 @@ class ParserFeed {
       this.#state = 'waitsForAnswer';
       return 0;
     }
-    const { length, lines } = findPiece(bytes);
+    const { length, lines } = findChunk(bytes);
     const mayParse = this.#state === 'hasTurn' || this.#budget.take(lines + requestLines);
     this.#state = mayParse ? 'reading' : 'waitsForTurn';
     if (mayParse) return length;
@@ -117,7 +117,7 @@ class ParserFeed {
     this.#stream.resume();
   };
 
-  readonly #onAnswered = (): void => {
+  readonly #onResponseFinished = (): void => {
     this.#open -= 1;
     if (this.#state !== 'waitsForAnswer') return;
     this.#state = 'reading';
@@ -129,13 +129,13 @@ class ParserFeed {
  * Finds the next chunk to parse. A chunk ends at an empty line at the latest, so it contains at most one request, and
  * nothing of that request's body or of the protocol after an upgrade.
  */
-function findPiece(bytes: Buffer): { readonly length: number; readonly lines: number } {
+function findChunk(bytes: Buffer): { readonly length: number; readonly lines: number } {
   let length = 0;
-  for (let lines = 1; lines <= linesPerPiece; lines += 1) {
+  for (let lines = 1; lines <= linesPerChunk; lines += 1) {
     const end = bytes.indexOf(lineFeed, length);
     if (end < 0) return { length: bytes.length, lines };
     if (end - length <= 1) return { length: end + 1, lines };
     length = end + 1;
   }
-  return { length, lines: linesPerPiece };
+  return { length, lines: linesPerChunk };
 }

@@ -16,7 +16,7 @@ import {
 import { type Address, addressToText } from '../../base/address.js';
 import { after, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import type {
   Connection,
@@ -36,11 +36,11 @@ import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
 import { type ListenFailures, startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tcp-connections.js';
-import { findTlsFault } from './tls-faults.js';
+import { findTlsError } from './tls-faults.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
 import { withoutUndefined } from '../../base/option-checks.js';
-import { type Stranger, StrangerLimit } from './stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from './stranger-limit.js';
 import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */
@@ -81,19 +81,19 @@ export class TlsConnections implements Connections {
   readonly #servers = new Set<Server>();
   readonly #failures: ListenFailures;
   readonly #handshakeFailures: Counter;
-  readonly #faults: FaultLog;
+  readonly #errorLog: WarningLog;
   #steps: TlsSteps | undefined;
-  readonly #strangers: StrangerLimit;
+  readonly #handshakeLimit: UnauthenticatedLimit;
 
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
     this.#reading = new ReadTimeSlice(options.clock, readingMsMax);
     this.#context = createContext(secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
-    this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);
+    this.#errorLog = new WarningLog(options.clock, options.logger ?? silentLogger);
     const parts = { clock: options.clock, logger: options.logger ?? silentLogger, metrics };
-    this.#strangers = new StrangerLimit(parts, { port: 'cluster', connectionsMax: handshakesMax });
-    this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
+    this.#handshakeLimit = new UnauthenticatedLimit(parts, { port: 'cluster', connectionsMax: handshakesMax });
+    this.#failures = { counter: countAcceptFailures(metrics), faults: this.#errorLog };
     this.#handshakeFailures = transportMetrics.handshakeFailed.in(metrics);
   }
 
@@ -113,7 +113,7 @@ export class TlsConnections implements Connections {
     if (cert === undefined || key === undefined) {
       throw new ClusterError('invalid-options', 'listening with TLS needs a certificate and its key');
     }
-    const handshakes = new WeakMap<object, Stranger>();
+    const handshakes = new WeakMap<object, UnauthenticatedConnection>();
     const server = createServer(
       {
         ...secureOptions(this.#options),
@@ -124,9 +124,9 @@ export class TlsConnections implements Connections {
       },
       (socket) => {
         // Only the underlying TCP socket can be reset.
-        const below: unknown = Reflect.get(socket, '_parent');
-        if (isSocket(below)) handshakes.get(below)?.leave();
-        const reset = isSocket(below) ? () => resetSocket(below) : () => void socket.destroy();
+        const tcpSocket: unknown = Reflect.get(socket, '_parent');
+        if (isSocket(tcpSocket)) handshakes.get(tcpSocket)?.leave();
+        const reset = isSocket(tcpSocket) ? () => resetSocket(tcpSocket) : () => void socket.destroy();
         accept(this.#wrap(socket, remoteOf(socket) ?? 'unknown', reset));
       },
     );
@@ -134,12 +134,12 @@ export class TlsConnections implements Connections {
     server.on('connection', (socket: Socket) => {
       const drop = (): void => void socket.destroy();
       const remote = remoteOf(socket) ?? 'unknown';
-      const stranger = this.#strangers.enter({ remote, drop, countBytes: () => socket.bytesRead });
-      if (stranger === undefined) drop();
+      const handshake = this.#handshakeLimit.enter({ remote, drop, countBytes: () => socket.bytesRead });
+      if (handshake === undefined) drop();
       else {
         handshakes.set(
-          socket.once('close', () => stranger.leave()),
-          stranger,
+          socket.once('close', () => handshake.leave()),
+          handshake,
         );
       }
     });
@@ -159,7 +159,7 @@ export class TlsConnections implements Connections {
     const until = after(clock.now(), options.timeoutMs);
     // Connect with plain TCP first: Node.js cannot start TLS on a socket that is still trying several addresses of one
     // host name.
-    const below = await awaitDial({
+    const tcpSocket = await awaitDial({
       to,
       clock,
       timeoutMs: options.timeoutMs,
@@ -173,8 +173,8 @@ export class TlsConnections implements Connections {
       timeoutMs: until - clock.now(),
       event: 'secureConnect',
       open: () =>
-        connect(this.#dialOptions(to, below)).once('error', (error) => this.#report(addressToText(to), error)),
-      wrap: (socket) => this.#wrap(socket, remoteOf(below) ?? 'unknown', () => resetSocket(below)),
+        connect(this.#dialOptions(to, tcpSocket)).once('error', (error) => this.#report(addressToText(to), error)),
+      wrap: (socket) => this.#wrap(socket, remoteOf(tcpSocket) ?? 'unknown', () => resetSocket(tcpSocket)),
     });
   }
 
@@ -196,8 +196,8 @@ export class TlsConnections implements Connections {
   }
 
   #report(address: string, error: unknown, socket?: TLSSocket): void {
-    const fault = findTlsFault(error, socket === undefined ? undefined : Reflect.get(socket, 'authorizationError'));
-    if (fault !== undefined) this.#faults.warn(fault.text, address, { address, reason: fault.reason });
+    const tlsError = findTlsError(error, socket === undefined ? undefined : Reflect.get(socket, 'authorizationError'));
+    if (tlsError !== undefined) this.#errorLog.warn(tlsError.text, address, { address, reason: tlsError.reason });
   }
 
   #dialOptions(to: Address, socket: Duplex): ConnectionOptions {

@@ -1,7 +1,7 @@
 import { findSystemCode } from './transport-errors.js';
 
 /** The cause of a TLS connection failure that requires action by an operator. */
-export interface TlsFault {
+export interface TlsError {
   /** Cause and remedy, for the log. */
   readonly text: string;
   /** The error code of Node.js or OpenSSL, such as `CERT_HAS_EXPIRED`. */
@@ -12,18 +12,18 @@ export interface TlsFault {
  * Diagnoses a failed TLS connection. `authorization` is the `authorizationError` of its socket. Returns `undefined` for
  * failures that need no operator action: a lost connection, a port check by a load balancer, or an HTTP request.
  */
-export function findTlsFault(error: unknown, authorization?: unknown): TlsFault | undefined {
+export function findTlsError(error: unknown, authorization?: unknown): TlsError | undefined {
   // Node.js reports a rejected client certificate not as an error, but as a lost connection with `authorizationError`
   // set.
-  if (typeof authorization === 'string') return { text: texts.rejectedOther, reason: authorization };
+  if (typeof authorization === 'string') return { text: messages.rejectedOther, reason: authorization };
   const reason = findSystemCode(error) ?? '';
-  if (reason === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') return { text: texts.noCertificate, reason };
-  if (reason === 'ERR_SSL_WRONG_VERSION_NUMBER') return { text: texts.noTls, reason };
-  if (rejectedByOther.test(reason)) return { text: texts.rejectedOwn, reason };
-  return rejectedHere.test(reason) ? { text: texts.rejectedOther, reason } : undefined;
+  if (reason === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') return { text: messages.noCertificate, reason };
+  if (reason === 'ERR_SSL_WRONG_VERSION_NUMBER') return { text: messages.noTls, reason };
+  if (rejectedByPeer.test(reason)) return { text: messages.rejectedOwn, reason };
+  return rejectedHere.test(reason) ? { text: messages.rejectedOther, reason } : undefined;
 }
 
-const texts = {
+const messages = {
   rejectedOther:
     'a connection failed, because the TLS certificate of the other side is not valid here: renew it, or add its authority to tls.ca of this node',
   rejectedOwn:
@@ -34,7 +34,7 @@ const texts = {
 } as const;
 
 /** OpenSSL codes of the alerts with which the peer rejects our certificate. */
-const rejectedByOther = /^ERR_SSL_\w+_ALERT_(?:UNKNOWN_CA|BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_\w+)$/;
+const rejectedByPeer = /^ERR_SSL_\w+_ALERT_(?:UNKNOWN_CA|BAD_CERTIFICATE|UNSUPPORTED_CERTIFICATE|CERTIFICATE_\w+)$/;
 
 /** Node.js codes for a peer certificate that failed verification here. */
 const rejectedHere =

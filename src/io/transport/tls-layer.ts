@@ -1,6 +1,6 @@
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.js';
-import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import type { IncomingStream, Layer, LayerExit } from './layered-listener.js';
 import { throttleHandshakes } from './throttled-handshakes.js';
 import { toCertificate } from './tls-connections.js';
 import { findSystemCode } from './transport-errors.js';
@@ -12,7 +12,7 @@ import { findSystemCode } from './transport-errors.js';
 export class TlsLayer {
   readonly #server: Server;
   /** Connections whose handshake is in progress, keyed by the stream underlying the TLS socket. */
-  readonly #waiting = new WeakMap<object, { readonly arrival: Arrival; readonly exit: LayerExit }>();
+  readonly #handshakes = new WeakMap<object, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
 
   /** @param clients - Whether clients must present a certificate. */
   constructor(clients: 'none' | 'optional' | 'required', clock: Clock) {
@@ -23,7 +23,7 @@ export class TlsLayer {
         waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
       } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
     });
-    throttleHandshakes(this.#server, clock, (socket) => this.#waiting.get(socket)?.arrival.remote);
+    throttleHandshakes(this.#server, clock, (socket) => this.#handshakes.get(socket)?.arrival.remote);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
       // Load balancer probes connect and close, which is not worth reporting.
@@ -38,15 +38,15 @@ export class TlsLayer {
   }
 
   readonly layer: Layer = (arrival, exit) => {
-    this.#waiting.set(arrival.stream, { arrival, exit });
+    this.#handshakes.set(arrival.stream, { arrival, exit });
     this.#server.emit('connection', arrival.stream);
   };
 
-  #take(socket: TLSSocket): { readonly arrival: Arrival; readonly exit: LayerExit } | undefined {
+  #take(socket: TLSSocket): { readonly arrival: IncomingStream; readonly exit: LayerExit } | undefined {
     const below: unknown = Reflect.get(socket, '_parent');
     if (typeof below !== 'object' || below === null) return undefined;
-    const waiting = this.#waiting.get(below);
-    this.#waiting.delete(below);
+    const waiting = this.#handshakes.get(below);
+    this.#handshakes.delete(below);
     return waiting;
   }
 }

@@ -1,20 +1,20 @@
 import { type Address, addressToText } from '../../base/address.js';
 import { ClusterError, readField } from '../../base/errors.js';
-import type { DialFault } from './connections.js';
+import type { DialFailure } from './connections.js';
 
 /** Creates the error for a failed dial, with the kind of failure as its `details`. */
-export function dialError(to: Address, fault: DialFault, cause?: unknown): ClusterError {
+export function dialError(to: Address, failure: DialFailure, cause?: unknown): ClusterError {
   const what = {
     refused: 'no program listens there',
     silent: 'no answer in time',
     failed: 'the connection failed',
-  }[fault];
+  }[failure];
   const why = listAttemptErrors(cause).map(causeToText).join(', ');
   return new ClusterError(
     'unavailable',
     `cannot connect to ${targetToText(to)}: ${what}${why === '' ? '' : `: ${why}`}`,
     {
-      details: fault,
+      details: failure,
       cause,
     },
   );

@@ -3,7 +3,7 @@ import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { type Address, findAddress } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { datagramBytesMax } from '../../base/limits.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';
@@ -41,7 +41,7 @@ export class UdpDatagrams implements Datagrams {
   constructor(options: UdpDatagramsOptions) {
     const { clock, resolver, logger = silentLogger } = options;
     const counter = transportMetrics.sendFailed.in(options.metrics ?? noMetrics);
-    const failures = { counter, text: options.sendFailedText ?? sendFailedText, faults: new FaultLog(clock, logger) };
+    const failures = { counter, text: options.sendFailedText ?? sendFailedText, faults: new WarningLog(clock, logger) };
     this.#deps = { clock, logger, resolver, failures };
   }
 
@@ -54,7 +54,7 @@ export class UdpDatagrams implements Datagrams {
         return;
       }
       const type = isIPv4(host) ? 'udp4' : 'udp6';
-      const socket = createSocket({ type, lookup: lookupNothing });
+      const socket = createSocket({ type, lookup: skipLookup });
       const fail = (cause: unknown): void => {
         socket.close();
         reject(bindError(local, cause));
@@ -90,7 +90,7 @@ export class UdpDatagrams implements Datagrams {
 interface SendFailures {
   readonly counter: Counter;
   readonly text: string;
-  readonly faults: FaultLog;
+  readonly faults: WarningLog;
 }
 
 interface SocketDeps extends Pick<NameCacheDeps, 'clock' | 'logger'> {
@@ -146,7 +146,7 @@ class UdpSocket implements DatagramSocket {
    */
   #sendToName(names: NameCache, { host: name, port }: Target, bytes: Buffer): void {
     const sendTo = (hosts: readonly string[]): void => {
-      for (const host of this.#choose(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
+      for (const host of this.#chooseHosts(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
     };
     const known = names.find(name);
     sendTo(known);
@@ -161,15 +161,15 @@ class UdpSocket implements DatagramSocket {
    * Chooses among the addresses of a host name. UDP does not reveal which one works, so all are used, unless a datagram
    * recently arrived from one of them.
    */
-  #choose(addresses: readonly string[], port: number): readonly string[] {
+  #chooseHosts(addresses: readonly string[], port: number): readonly string[] {
     const hosts = addresses.map((address) => this.#toOwnFamily(address));
     if (hosts.length < 2) return hosts;
-    const since = this.#clock.now() - heardMs;
-    const heard = hosts.find((host) => {
+    const since = this.#clock.now() - reachableMs;
+    const recent = hosts.find((host) => {
       const origin = this.#origins.get(host);
       return origin?.port === port && origin.heardAt > since;
     });
-    return heard === undefined ? hosts : [heard];
+    return recent === undefined ? hosts : [recent];
   }
 
   #toOwnFamily(host: string): string {
@@ -270,7 +270,7 @@ interface Origin {
 }
 
 /** How long an address is assumed to work after a datagram was received from it. */
-const heardMs = 2000;
+const reachableMs = 2000;
 
 /** Maximum size of the caches of parsed and formatted addresses. */
 const addressesMax = 4096;
@@ -282,7 +282,7 @@ const mappedPrefix = '::ffff:';
  * Replaces the DNS lookup, because every host here is already an IP address. Calling back synchronously makes `send`
  * synchronous too.
  */
-function lookupNothing(
+function skipLookup(
   host: string,
   _options: unknown,
   done: (error: Error | null, address: string, family: number) => void,

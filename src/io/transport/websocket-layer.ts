@@ -2,11 +2,11 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Clock } from '../../base/clock.js';
-import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import type { IncomingStream, Layer, LayerExit } from './layered-listener.js';
 import { throttleRequests } from './throttled-requests.js';
 import { ReadTimeSlice } from './read-time-slice.js';
 import { deviceReading } from './transport-defaults.js';
-import { answerPings, limitFrames } from './websocket-limits.js';
+import { respondToPings, limitFrames } from './websocket-limits.js';
 
 /** Which WebSocket clients are accepted. */
 export interface WebSocketLayerOptions {
@@ -21,11 +21,11 @@ export interface WebSocketLayerOptions {
 
 /** Creates a layer that carries a byte stream in binary WebSocket frames. Frame boundaries have no meaning. */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
-  const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
+  const waiting = new WeakMap<Duplex, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
   const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);
   const refuse = (stream: Duplex, status: string, reason: string): void => {
-    const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
-    stream.end(answer, () => waiting.get(stream)?.exit.refuse(reason));
+    const response = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
+    stream.end(response, () => waiting.get(stream)?.exit.refuse(reason));
   };
   const upgrades = new WebSocketServer({
     noServer: true,
@@ -45,11 +45,11 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
     else stream.destroy();
   });
   http.on('upgrade', (request, stream, head) => {
-    const fault = findFault(request, options);
-    if (fault !== undefined) return refuse(stream, '403 Forbidden', fault);
+    const error = findUpgradeError(request, options);
+    if (error !== undefined) return refuse(stream, '403 Forbidden', error);
     upgrades.handleUpgrade(request, stream, head, (socket) => {
       limitFrames(socket, reading);
-      answerPings(socket);
+      respondToPings(socket);
       const found = waiting.get(stream);
       waiting.delete(stream);
       found?.exit.pass({ ...found.arrival, stream: toStream(socket) });
@@ -62,7 +62,7 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
   };
 }
 
-function findFault({ url = '', headers }: IncomingMessage, options: WebSocketLayerOptions): string | undefined {
+function findUpgradeError({ url = '', headers }: IncomingMessage, options: WebSocketLayerOptions): string | undefined {
   if (options.path !== undefined && url.split('?')[0] !== options.path) return `the path must be ${options.path}`;
   if (headers.origin === undefined || options.allowsOrigin(headers.origin)) return undefined;
   return 'the origin of the page is not in the option origins';

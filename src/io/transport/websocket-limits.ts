@@ -6,11 +6,11 @@ import { readField } from '../../base/errors.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 
 /**
- * A message may have this many fragments of any size. With more, the fragments must average at least `bytesLeast`
+ * A message may have this many fragments of any size. With more, the fragments must average at least `fragmentBytesMin`
  * bytes.
  */
 const freeFragments = 64;
-const bytesLeast = 64;
+const fragmentBytesMin = 64;
 
 /**
  * Parses a client's frames only within the read time slice of each event loop turn. Pings and empty frames never reach
@@ -38,7 +38,7 @@ export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadT
 
 function hasTinyFragments(receiver: unknown): boolean {
   const count = Number(readField(readField(receiver, '_fragments'), 'length'));
-  return count > freeFragments && Number(readField(receiver, '_messageLength')) < count * bytesLeast;
+  return count > freeFragments && Number(readField(receiver, '_messageLength')) < count * fragmentBytesMin;
 }
 
 const unsentPongsMax = 16;
@@ -48,7 +48,7 @@ const unsentPongsMax = 16;
  * ping gets one (RFC 6455, 5.5.3). Otherwise each six-byte ping would cost a write, and pongs for a client that does
  * not read would fill the memory.
  */
-export function answerPings(socket: WebSocket): void {
+export function respondToPings(socket: WebSocket): void {
   let unsent = 0;
   let latest: Buffer | undefined;
   // Errors are ignored here: a failed write closes the socket, which notifies its owner.
@@ -56,13 +56,13 @@ export function answerPings(socket: WebSocket): void {
     unsent -= 1;
     const data = latest;
     latest = undefined;
-    if (data !== undefined) answer(data);
+    if (data !== undefined) sendPong(data);
   };
-  const answer = (data: Buffer): void => {
+  const sendPong = (data: Buffer): void => {
     if (socket.readyState !== socket.OPEN) return;
     if (unsent >= unsentPongsMax) return void (latest = data);
     unsent += 1;
     return socket.pong(data, undefined, onSent);
   };
-  socket.on('ping', answer);
+  socket.on('ping', sendPong);
 }

@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
  * per write. Returns the number of bytes written; the caller MUST immediately write the rest to the stream. Only for
  * sockets without TLS. Windows has no descriptor, so nothing is written there.
  */
-export function writeAtOnce(
+export function writeDirectly(
   socket: Duplex & { readonly _handle?: { readonly fd?: number } | null },
   bytes: Uint8Array,
 ): number {

@@ -8,16 +8,16 @@ export type ClientWrite = () => boolean | void;
 /** Time budget for writing to clients in one event loop turn. */
 const writingMsMax = 15;
 /** Time budget for turning the packets of one read into messages for other clients. */
-const makingMsMax = 25;
+const producingMsMax = 25;
 /** `mustWait` reads the clock after this many outgoing messages. */
-const messagesPerLook = 256;
+const messagesPerClockCheck = 256;
 /**
  * `mustWait` also reads the clock after this many packets. A device report produces no message, but its decoder and
  * rules take time.
  */
-const packetsPerLook = 8;
+const packetsPerClockCheck = 8;
 /** After producing this many bytes of messages, senders are paused until those messages are written. */
-const madeBytesMax = 16 * 1024 * 1024;
+const producedBytesMax = 16 * 1024 * 1024;
 /**
  * Above this many produced bytes, the write queue is flushed regardless of the time budget. Applications and other
  * nodes are never paused, and the limits for slow clients do not count this queue.
@@ -51,17 +51,17 @@ export class WriteTimeSlice {
   /** Time spent writing since `#runWaiting` last started. */
   #spentMs = 0;
   /** True while `#runWaiting` is scheduled or running. New writes are then queued. */
-  #isPlanned = false;
+  #isScheduled = false;
   /** Bytes of the messages produced since senders were last resumed. */
-  #madeBytes = 0;
+  #producedBytes = 0;
   /**
-   * The part of `#madeBytes` that takes no extra memory, because the same chunk was already counted for another client.
+   * The part of `#producedBytes` that takes no extra memory, because the same chunk was already counted for another client.
    */
   #repeatedBytes = 0;
   #chunks = new WeakSet<Uint8Array>();
-  #messagesToLook = messagesPerLook;
-  #packetsToLook = packetsPerLook;
-  /** Time accumulated by `countBacklog`. Reset when it reaches `makingMsMax`. */
+  #messagesUntilCheck = messagesPerClockCheck;
+  #packetsUntilCheck = packetsPerClockCheck;
+  /** Time accumulated by `countBacklog`. Reset when it reaches `producingMsMax`. */
   #backlogMs = 0;
 
   constructor(clock: Clock) {
@@ -76,21 +76,21 @@ export class WriteTimeSlice {
   /** Calls `write` now if this turn has budget left, and otherwise queues it. */
   write(write: ClientWrite): void {
     let hasMore = true;
-    while (hasMore && !this.#isPlanned) hasMore = this.#run(write);
+    while (hasMore && !this.#isScheduled) hasMore = this.#run(write);
     if (hasMore) this.#waiting.add(write);
   }
 
   /** Queues `write`. It is never called synchronously. */
   writeLater(write: ClientWrite): void {
     this.#waiting.add(write);
-    this.#plan();
+    this.#schedule();
   }
 
   /** Counts a message for a client. */
   count(bytes: number): void {
-    this.#messagesToLook -= 1;
-    this.#madeBytes += bytes;
-    if (this.#madeBytes > madeBytesMax) this.#holdSenders();
+    this.#messagesUntilCheck -= 1;
+    this.#producedBytes += bytes;
+    if (this.#producedBytes > producedBytesMax) this.#pauseSenders();
   }
 
   /** Like `count`, for a chunk that other clients may receive too. */
@@ -103,14 +103,14 @@ export class WriteTimeSlice {
 
   /** Called by a sender after each packet. Returns true if it must pause. `begunAt` is when its current read began. */
   mustWait(begunAt: MonotonicMs): boolean {
-    this.#packetsToLook -= 1;
-    if (this.#messagesToLook <= 0 || this.#packetsToLook === 0) {
-      this.#packetsToLook = packetsPerLook;
-      this.#messagesToLook = messagesPerLook;
-      if (this.#clock.now() - begunAt >= makingMsMax) {
+    this.#packetsUntilCheck -= 1;
+    if (this.#messagesUntilCheck <= 0 || this.#packetsUntilCheck === 0) {
+      this.#packetsUntilCheck = packetsPerClockCheck;
+      this.#messagesUntilCheck = messagesPerClockCheck;
+      if (this.#clock.now() - begunAt >= producingMsMax) {
         // This turn is already long enough, so defer the writes to the next one.
-        this.#planNextTurn();
-        this.#holdSenders();
+        this.#scheduleNextTurn();
+        this.#pauseSenders();
       }
     }
     return this.#isBehind;
@@ -122,9 +122,9 @@ export class WriteTimeSlice {
    */
   countBacklog(durationMs: number): void {
     this.#backlogMs += durationMs;
-    if (this.#backlogMs < makingMsMax) return;
+    if (this.#backlogMs < producingMsMax) return;
     this.#backlogMs = 0;
-    this.#holdSenders();
+    this.#pauseSenders();
   }
 
   /**
@@ -144,25 +144,25 @@ export class WriteTimeSlice {
     this.#senders.add(read);
   }
 
-  #holdSenders(): void {
+  #pauseSenders(): void {
     if (this.#isBehind) return;
     this.#isBehind = true;
     const release = (): void => {
       this.#isBehind = false;
-      this.#madeBytes = 0;
+      this.#producedBytes = 0;
       this.#repeatedBytes = 0;
       this.#chunks = new WeakSet();
       // Resume the first sender synchronously, so that new senders cannot starve the paused ones.
-      if (this.#serveSender()) this.#waiting.add(this.#serveSender);
+      if (this.#resumeSender()) this.#waiting.add(this.#resumeSender);
     };
     // By the end of the turn, its writes have either run or been queued ahead of `release`.
     endTurnWith(this.#clock, () => {
       this.#waiting.add(release);
-      if (!this.#isPlanned) this.#runWaiting();
+      if (!this.#isScheduled) this.#runWaiting();
     });
   }
 
-  readonly #serveSender = (): boolean => {
+  readonly #resumeSender = (): boolean => {
     const [read] = this.#senders;
     if (read === undefined || this.#isBehind) return false;
     this.#senders.delete(read);
@@ -174,40 +174,40 @@ export class WriteTimeSlice {
     const begunAt = this.#clock.now();
     const hasMore = write() === true;
     this.#spentMs += this.#clock.now() - begunAt;
-    if (this.#spentMs >= writingMsMax) this.#planNextTurn();
+    if (this.#spentMs >= writingMsMax) this.#scheduleNextTurn();
     return hasMore;
   }
 
-  #plan(): void {
-    if (!this.#isPlanned) endTurnWith(this.#clock, this.#runWaiting);
-    this.#isPlanned = true;
+  #schedule(): void {
+    if (!this.#isScheduled) endTurnWith(this.#clock, this.#runWaiting);
+    this.#isScheduled = true;
   }
 
   /**
-   * Schedules `#runWaiting` for the next turn. Before the end of a turn, `#plan` would give the same turn a second time
+   * Schedules `#runWaiting` for the next turn. Before the end of a turn, `#schedule` would give the same turn a second time
    * slice.
    */
-  #planNextTurn(): void {
-    if (!this.#isPlanned) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
-    this.#isPlanned = true;
+  #scheduleNextTurn(): void {
+    if (!this.#isScheduled) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
+    this.#isScheduled = true;
   }
 
   readonly #runWaiting = (): void => {
     this.#spentMs = 0;
     // Make new writes queue behind the existing ones.
-    this.#isPlanned = true;
+    this.#isScheduled = true;
     try {
       this.#runFirst();
     } finally {
-      this.#isPlanned = false;
-      if (this.#waiting.size > 0 || this.#spentMs >= writingMsMax) this.#plan();
+      this.#isScheduled = false;
+      if (this.#waiting.size > 0 || this.#spentMs >= writingMsMax) this.#schedule();
     }
   };
 
   #runFirst(): void {
     for (const write of this.#waiting) {
       do {
-        if (this.#spentMs >= writingMsMax && this.#madeBytes - this.#repeatedBytes <= waitingBytesMax) return;
+        if (this.#spentMs >= writingMsMax && this.#producedBytes - this.#repeatedBytes <= waitingBytesMax) return;
       } while (this.#run(write));
       this.#waiting.delete(write);
     }

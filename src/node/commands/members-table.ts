@@ -15,7 +15,7 @@ export function membersToLines(members: readonly MemberView[], all: boolean): st
     .map((member) => {
       const status = (member.status === 'alive' ? pc.green : pc.yellow)(member.status.padEnd(statusWidth));
       const version = member.version === undefined ? 'unknown' : versionToText({ ...member, version: member.version });
-      const notes = [...(member.self ? [pc.dim('(this node)')] : []), ...tagTexts(member, all)];
+      const notes = [...(member.self ? [pc.dim('(this node)')] : []), ...formatTags(member, all)];
       return [
         member.name.padEnd(width),
         member.address.padEnd(addressWidth),
@@ -27,7 +27,7 @@ export function membersToLines(members: readonly MemberView[], all: boolean): st
 }
 
 /** Formats the tags of a member as `name=value`. Host tags are included only if `all` is true. */
-export function tagTexts({ tags = {} }: Pick<MemberView, 'tags'>, all: boolean): readonly string[] {
+export function formatTags({ tags = {} }: Pick<MemberView, 'tags'>, all: boolean): readonly string[] {
   return Object.entries(tags)
     .filter(([name]) => all || !name.startsWith(hostTagPrefix))
     .map(([name, value]) => `${name}=${value}`);

@@ -114,7 +114,7 @@ async function dialFirst(
   if (refused !== undefined) throw refused;
   const tried = addresses.length > 2 ? `${addresses[0] ?? ''} to ${addresses.at(-1) ?? ''}` : addresses.join(', ');
   // With a single address the reason helps: an unknown host name is not a node that is down.
-  const why = addresses.length === 1 ? (faultTexts[String(last?.details)] ?? '') : '';
+  const why = addresses.length === 1 ? (dialErrorHints[String(last?.details)] ?? '') : '';
   const node = label === undefined ? 'node' : `node with the label ${label}`;
   const text = `no ${node} answers at ${tried}${why}; start one, or give the address of a running one`;
   throw new ClusterError('unavailable', text, { cause: last });
@@ -126,7 +126,7 @@ function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
   return [...peer.capabilities].some((one) => one.startsWith(labelCapability) && one !== `${labelCapability}${label}`);
 }
 
-const faultTexts: Readonly<Record<string, string>> = {
+const dialErrorHints: Readonly<Record<string, string>> = {
   refused: ' (nothing listens there)',
   silent: ' (no answer)',
   'no-node': ' (what listens there is not a scalebus node, or needs TLS)',

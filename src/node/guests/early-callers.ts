@@ -8,7 +8,7 @@ const earlyMax = 64;
  * before its links are ready. If these connections were refused, the other nodes would back off before retrying, which
  * would delay the start.
  */
-export class EarlyCallers {
+export class EarlyConnections {
   readonly #held: Connection[] = [];
 
   /** Holds a connection unread until `release`, or closes it if too many are held. */

@@ -20,21 +20,21 @@ export class GuestAudit {
     this.#links = links;
   }
 
-  async call(asked: GuestCall, context: CallContext, run: () => Promise<unknown>): Promise<unknown> {
-    if (asked.service === 'scalebus.node' && asked.method === 'reportChange') return this.#report(asked, context);
-    const end = this.#begin(asked, context);
+  async call(request: GuestCall, context: CallContext, run: () => Promise<unknown>): Promise<unknown> {
+    if (request.service === 'scalebus.node' && request.method === 'reportChange') return this.#report(request, context);
+    const end = this.#begin(request, context);
     try {
-      const answer = await run();
-      end?.('done', answer);
-      return answer;
+      const output = await run();
+      end?.('done', output);
+      return output;
     } catch (error) {
       end?.(ClusterError.from(error, 'internal').code);
       throw error;
     }
   }
 
-  stream(asked: GuestCall, context: CallContext, open: () => AsyncIterable<unknown>): AsyncIterable<unknown> {
-    const end = this.#begin(asked, context);
+  stream(request: GuestCall, context: CallContext, open: () => AsyncIterable<unknown>): AsyncIterable<unknown> {
+    const end = this.#begin(request, context);
     return end === undefined ? open() : withResult(open, end);
   }
 
@@ -42,20 +42,20 @@ export class GuestAudit {
    * Returns a function that records the call's outcome, or `undefined` if the call changes nothing. The guest is looked
    * up now, because it may have disconnected when the call ends.
    */
-  #begin(asked: GuestCall, context: CallContext): ((result: string, answer?: unknown) => void) | undefined {
-    const rule = auditedMethods.get(`${asked.service}/${asked.method}`);
+  #begin(request: GuestCall, context: CallContext): ((result: string, output?: unknown) => void) | undefined {
+    const rule = auditedMethods.get(`${request.service}/${request.method}`);
     if (rule === undefined) return undefined;
-    const change = { ...this.#describeGuest(asked, context), action: findAction(rule, asked.input) };
+    const change = { ...this.#describeGuest(request, context), action: findAction(rule, request.input) };
     const kind = rule.isFrequent === true ? 'other' : 'administration';
-    return (result, answer) =>
-      this.#log.record({ ...change, subject: findSubject(rule, asked.input, answer, asked.node), result }, kind);
+    return (result, output) =>
+      this.#log.record({ ...change, subject: findSubject(rule, request.input, output, request.node), result }, kind);
   }
 
   /** Records a change that the command line made directly at the voters, bypassing its node. */
-  #report(asked: GuestCall, context: CallContext): void {
-    const read = (field: string): string => fieldToText(asked.input, field);
+  #report(request: GuestCall, context: CallContext): void {
+    const read = (field: string): string => fieldToText(request.input, field);
     const change = { action: read('action'), subject: read('subject'), result: read('result') };
-    this.#log.record({ ...this.#describeGuest(asked, context), ...change }, 'administration');
+    this.#log.record({ ...this.#describeGuest(request, context), ...change }, 'administration');
   }
 
   /** The suffix `(guest)` distinguishes a name that the guest merely claims from the names of accounts. */

@@ -68,13 +68,13 @@ function guestHandlers(
       new ForwardedItems(bus.requestMany(message.topic, message.value, requestOptions(message, context)), {
         map: toPlain,
       }),
-    invoke: (asked: GuestCall, context) =>
-      audit.call(asked, context, () =>
-        rpc.invoke(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+    invoke: (request: GuestCall, context) =>
+      audit.call(request, context, () =>
+        rpc.invoke(request.service, request.method, request.input, invokeOptions(request, context)),
       ),
-    invokeStream: (asked: GuestCall, context) =>
-      audit.stream(asked, context, () =>
-        rpc.invokeStream(asked.service, asked.method, asked.input, invokeOptions(asked, context)),
+    invokeStream: (request: GuestCall, context) =>
+      audit.stream(request, context, () =>
+        rpc.invokeStream(request.service, request.method, request.input, invokeOptions(request, context)),
       ),
     instances: ({ service }) => rpc.instances(service),
     explain: ({ topic, similar }) => (similar === true ? explainWithSimilar(sources, topic) : bus.explain(topic)),

@@ -8,7 +8,7 @@ import { listOwnerIds } from '../../state/streams/stream-owners.js';
 
 /** How long to wait for an owner whose resource was just deleted. A bridge needs a few seconds to stop. */
 const stopWaitMs = 5000;
-const lookMs = 250;
+const pollIntervalMs = 250;
 
 /**
  * Rejects with `in-use` if a job, a history or a bridge runs on this stream, whether it was started by a resource, an
@@ -31,7 +31,8 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))
       : directory.isPreferredLeader(queue) || directory.findPreferredLeaders(queue).length > 0;
   if (!(await dataOwnersOf(host).stillExists(id))) {
-    for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += lookMs) await sleep(clock, lookMs);
+    for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += pollIntervalMs)
+      await sleep(clock, pollIntervalMs);
   }
   if (!isRunning()) return;
   const todo = `delete the ${kind} first, or give --yes to lose what the stream holds`;

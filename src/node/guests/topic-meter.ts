@@ -13,7 +13,7 @@ const shownTopicsMax = 50;
 /** Time constant of the moving average for rates. */
 const rateWindowMs = 3000;
 
-interface Counted {
+interface TopicCount {
   readonly topic: string;
   count: number;
   /** The value of `count` at the last call of `readRates`. */
@@ -37,7 +37,7 @@ export interface MeteredBus {
 export class TopicMeter {
   readonly #bus: MeteredBus;
   readonly #clock: Clock;
-  readonly #counts = new Map<string, Counted>();
+  readonly #counts = new Map<string, TopicCount>();
   /** Time of the last call of `readRates`, or of the start of counting. */
   #ratedAt = 0;
   /** The time span that each topic's `recent` covers, decayed in the same way. */
@@ -52,7 +52,7 @@ export class TopicMeter {
   /** Returns the busiest topics since counting began. Empty on the first query. */
   read(): readonly TopicRate[] {
     this.#keepCounting();
-    const busiest = new TopRows<Counted>(shownTopicsMax);
+    const busiest = new TopRows<TopicCount>(shownTopicsMax);
     for (const counted of this.#counts.values()) busiest.add(counted, counted.count);
     return busiest.rows.map(({ topic, count }) => ({ topic, count }));
   }
@@ -64,13 +64,13 @@ export class TopicMeter {
   }> {
     this.#keepCounting();
     const now = this.#clock.now();
-    const kept = Math.exp((this.#ratedAt - now) / rateWindowMs);
-    this.#recentMs = this.#recentMs * kept + now - this.#ratedAt;
+    const decay = Math.exp((this.#ratedAt - now) / rateWindowMs);
+    this.#recentMs = this.#recentMs * decay + now - this.#ratedAt;
     this.#ratedAt = now;
-    const busiest = new TopRows<Counted>(topicsMax);
+    const busiest = new TopRows<TopicCount>(topicsMax);
     let all = 0;
     await visitInTurns(this.#clock, this.#counts.values(), (counted) => {
-      counted.recent = counted.recent * kept + counted.count - counted.rated;
+      counted.recent = counted.recent * decay + counted.count - counted.rated;
       counted.rated = counted.count;
       all += counted.recent;
       busiest.add(counted, counted.recent);

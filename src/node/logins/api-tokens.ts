@@ -1,5 +1,5 @@
-import { noRights } from '../../cluster/access/account-access.js';
-import { rightsToGrants } from '../../cluster/access/account-grants.js';
+import { noPermissions } from '../../cluster/access/account-access.js';
+import { permissionsToGrants } from '../../cluster/access/account-grants.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Grants } from '../../cluster/access/grants.js';
 import { firstRevoked, Revocations } from '../../cluster/access/revocations.js';
@@ -12,13 +12,13 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import type { Secrets } from '../../base/secrets.js';
 import { createSerializer, type Serializer } from '../../base/time/serializer.js';
 import { within } from '../../base/time/waiting.js';
-import type { Concerns, HealthFinding } from '../../host/concerns.js';
+import type { NodeHealth, HealthFinding } from '../../host/concerns.js';
 import { expiresSoon } from '../../host/expires-soon.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
-import { PendingEnds } from './pending-ends.js';
-import { findStoredToken, pathToId, type StoredToken, TokenText } from './stored-token.js';
+import { PendingRevocations } from './pending-ends.js';
+import { findStoredToken, pathToId, type StoredToken, LazyToken } from './stored-token.js';
 import { ownerOf, requireCapacity, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../base/tenant-names.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
@@ -37,7 +37,7 @@ export interface TokenParts extends TokenListParts {
   readonly logins: Logins;
   readonly secrets: Secrets;
   readonly notifier: TokenNotifier;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
 }
 
 /** A token without its secret. */
@@ -46,7 +46,7 @@ export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
 }
 
 /** A user's request for a new token. */
-export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
+export interface TokenRequest extends Pick<StoredToken, 'label' | 'rights'> {
   readonly lifeMs: number;
 }
 
@@ -63,7 +63,7 @@ const deletionsMax = 100;
 /**
  * Maximum JSON length of a token's permissions. Every account may have tokens, and none of them may fill the registry.
  */
-const rightsLengthMax = 4096;
+const permissionsLengthMax = 4096;
 const dayMs = 86_400_000;
 
 /** True if a string has the prefix of our tokens. Other tokens may belong to an identity provider. */
@@ -86,7 +86,7 @@ export function isApiToken(text: string): boolean {
 export class ApiTokens {
   readonly #parts: TokenParts;
   /** The stored tokens by id, as last reported by the registry watch. */
-  readonly #known = new Map<string, TokenText>();
+  readonly #known = new Map<string, LazyToken>();
   readonly #list: TokenList;
   /**
    * Negative cache of ids that are not in the registry. A token is stored before it is handed out, so an
@@ -94,14 +94,14 @@ export class ApiTokens {
    */
   readonly #missing = new BoundedMap<string, true>(20_000);
   /** Serializes token creation per owner. Otherwise concurrent requests would all pass the capacity check. */
-  readonly #turns = new BoundedMap<string, Serializer>(1000);
+  readonly #serializers = new BoundedMap<string, Serializer>(1000);
   readonly #revocations = new Revocations();
   /**
    * Ids of tokens that were revoked while the registry was unavailable. Each console that was notified deletes them
    * there as soon as it can.
    */
   readonly #ended = new BoundedMap<string, true>(10_000);
-  readonly #deletions: PendingEnds;
+  readonly #deletions: PendingRevocations;
   readonly #unlisten: Unlisten;
   readonly #endCheck: Unlisten;
   /** When each known token was last presented with its correct secret. */
@@ -118,7 +118,7 @@ export class ApiTokens {
     this.#parts = parts;
     const { clock, logger, notifier } = parts;
     this.#list = new TokenList(parts);
-    this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifetimeMs: Infinity });
+    this.#deletions = new PendingRevocations({ clock, logger, end: (id) => this.#remove([id]), lifetimeMs: Infinity });
     this.#unlisten = notifier.onRevoked((id) => this.#endWithoutRegistry(id));
     this.#endCheck = parts.concerns.addCheck(() => this.#findExpiring(), 'token');
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
@@ -151,9 +151,9 @@ export class ApiTokens {
     const revoked = parent === undefined ? own : firstRevoked(own, this.#revocations.signalOf(parent, since));
     const hasExpired = (): boolean => majorityMs(clock) >= expiresMs;
     const session = { user: { name: stored.user }, proof: base64ToBytes(stored.hash) };
-    const proven = toProven(token, stored);
-    const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, proven) === undefined;
-    const user = logins.resume(session, proven);
+    const hashInput = toHashInput(token, stored);
+    const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, hashInput) === undefined;
+    const user = logins.resume(session, hashInput);
     if (user === undefined || revoked.cancelled) return undefined;
     this.#usedMs.set(id, majorityMs(clock));
     if (hasExpired()) return undefined;
@@ -169,26 +169,26 @@ export class ApiTokens {
    */
   async create(
     caller: Caller,
-    { label, rights, lifeMs }: TokenWish,
+    { label, rights, lifeMs }: TokenRequest,
     hasPassword: boolean,
   ): Promise<TokenInfo & { readonly token: string }> {
     const { clock, access, logins, secrets } = this.#parts;
-    requireWholeLogin(caller);
+    requireUnrestrictedLogin(caller);
     const parent = hasPassword ? undefined : caller.token;
     if (parent?.parent !== undefined) {
       throw new ClusterError('unauthorized', 'a token that another token has made makes none: use scalebus login');
     }
-    if (JSON.stringify(rights ?? {}).length > rightsLengthMax) {
-      throw new ClusterError('too-large', `the permissions of a token may have ${rightsLengthMax} characters`);
+    if (JSON.stringify(rights ?? {}).length > permissionsLengthMax) {
+      throw new ClusterError('too-large', `the permissions of a token may have ${permissionsLengthMax} characters`);
     }
-    const maker = logins.findKnown(caller.name);
+    const creator = logins.findKnown(caller.name);
     // For any other user, the console could not detect that a permission was withdrawn.
-    if (maker === undefined || !caller.isSame(new Caller(maker.user, access))) {
+    if (creator === undefined || !caller.isSame(new Caller(creator.user, access))) {
       throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
     }
     const endMs = parent === undefined ? Infinity : ((await this.#find(parent.id))?.expiresMs ?? 0);
     const createdMs = clock.wallMs();
-    const facts = {
+    const metadata = {
       user: caller.name,
       label,
       ...withoutUndefined({ rights, parent: parent?.id }),
@@ -196,16 +196,16 @@ export class ApiTokens {
       expiresMs: Math.min(createdMs + lifeMs, endMs),
     };
     // Validates the permissions: this throws for a malformed pattern.
-    toGrants(facts);
+    toGrants(metadata);
     const [id, secret] = [toHex(secrets.randomBytes(6)), toHex(secrets.randomBytes(32))];
     const token = `sbt_${id}_${secret}`;
-    const { proof = [] } = logins.toSession(maker, toProven(token, facts));
+    const { proof = [] } = logins.toSession(creator, toHashInput(token, metadata));
     const hash = btoa(String.fromCharCode(...proof));
     const owner = ownerOf(caller.name);
-    const inTurn = this.#turns.get(owner) ?? createSerializer();
-    this.#turns.set(owner, inTurn);
-    await inTurn(() => this.#store(id, { ...facts, hash }, maker.user.account));
-    return { id, ...facts, token };
+    const inTurn = this.#serializers.get(owner) ?? createSerializer();
+    this.#serializers.set(owner, inTurn);
+    await inTurn(() => this.#store(id, { ...metadata, hash }, creator.user.account));
+    return { id, ...metadata, token };
   }
 
   /** Lists the caller's tokens. An administrator of accounts gets the tokens of all users. */
@@ -254,8 +254,8 @@ export class ApiTokens {
       const token = this.#known.get(id)?.token;
       if (token === undefined || !expiresSoon(token, nowMs)) return [];
       const { user, createdMs, expiresMs } = token;
-      const isGivenUp = nowMs > Math.max(expiresMs, usedMs + dayMs);
-      if (isGivenUp || expiresMs - createdMs <= dayMs || readLoginName(user).tenant !== undefined) return [];
+      const isAbandoned = nowMs > Math.max(expiresMs, usedMs + dayMs);
+      if (isAbandoned || expiresMs - createdMs <= dayMs || readLoginName(user).tenant !== undefined) return [];
       return {
         kind: 'notice',
         subject: `token ${id} of ${user}`,
@@ -321,7 +321,7 @@ export class ApiTokens {
     return new Promise((resolve, reject) => {
       this.#watch = this.#parts.registry.watch(tokenFolder).subscribe({
         next: (event) => {
-          this.#take(event);
+          this.#applyEvent(event);
           resolve();
         },
         // Revocations would now go unnoticed, so forget all tokens. The next request starts a new watch.
@@ -335,7 +335,7 @@ export class ApiTokens {
     });
   }
 
-  #take(event: RegistryEvent): void {
+  #applyEvent(event: RegistryEvent): void {
     if (event.type === 'snapshot') {
       const present = new Set(event.entries.map(({ path }) => pathToId(path)));
       for (const id of this.#known.keys()) if (!present.has(id)) this.#forget(id);
@@ -346,7 +346,7 @@ export class ApiTokens {
       const known = this.#known.get(id);
       if (value !== undefined && value === known?.text) continue;
       if (value === undefined || known !== undefined) this.#forget(id);
-      if (value !== undefined) this.#known.set(id, new TokenText(value));
+      if (value !== undefined) this.#known.set(id, new LazyToken(value));
     }
   }
 
@@ -358,7 +358,7 @@ export class ApiTokens {
 }
 
 /** Throws `unauthorized` for a token with limited permissions, which must not gain those of its creator. */
-export function requireWholeLogin({ token }: Caller): void {
+export function requireUnrestrictedLogin({ token }: Caller): void {
   if (token?.grants === undefined) return;
   throw new ClusterError('unauthorized', 'a token with limited permissions cannot do this: use scalebus login');
 }
@@ -373,17 +373,17 @@ function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {
  * Returns the string that the token's hash covers. It includes these fields, so that write access to the registry
  * cannot widen a token.
  */
-function toProven(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
+function toHashInput(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
   const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
   return JSON.stringify([token, user, expiresMs, lists, parent]);
 }
 
 function toGrants({ rights }: Pick<StoredToken, 'rights'>): Grants | undefined {
-  return rights && rightsToGrants({ ...noRights, ...rights }, () => ({}));
+  return rights && permissionsToGrants({ ...noPermissions, ...rights }, () => ({}));
 }
 
-function toInfo(id: string, { hash: _hash, mark: _mark, ...facts }: StoredToken): TokenInfo {
-  return { id, ...facts };
+function toInfo(id: string, { hash: _hash, mark: _mark, ...metadata }: StoredToken): TokenInfo {
+  return { id, ...metadata };
 }
 
 function toHex(bytes: Uint8Array): string {

@@ -1,6 +1,6 @@
 import { type Access, type AdminArea, adminAreas, type FixedAccess } from '../../cluster/access/api.js';
 import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.js';
-import { Principal, type Right } from '../../cluster/access/principal.js';
+import { Principal, type Permission } from '../../cluster/access/principal.js';
 import type { RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { readLoginName } from '../../base/tenant-names.js';
@@ -54,7 +54,7 @@ export interface UsedToken {
 }
 
 /** Details of a login in addition to its user. */
-export interface LoginFacts {
+export interface LoginInfo {
   readonly token?: UsedToken;
   readonly roles?: readonly string[];
   /** When the login expires, by the wall clock. */
@@ -77,7 +77,7 @@ export class Caller {
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
   /** With `roles`, the user has only the permissions of those roles. */
-  constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles, endMs }: LoginFacts = {}) {
+  constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles, endMs }: LoginInfo = {}) {
     this.#access = access;
     this.token = token;
     this.endMs = endMs;
@@ -123,12 +123,12 @@ export class Caller {
   }
 
   /** `name` is a topic without wildcards, a service, a stream or an area. */
-  allows(right: Right, name: string): boolean {
+  allows(right: Permission, name: string): boolean {
     return this.principal.allows(right, name);
   }
 
   /** Throws `unauthorized` unless the caller has the permission. */
-  require(right: Right, name: string): void {
+  require(right: Permission, name: string): void {
     this.principal.require(right, name);
   }
 
@@ -224,6 +224,6 @@ function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
   };
   const { name, scope } = maker;
   const { quotas } = maker.part ?? maker;
-  const facts = { id: token.id, maker, hasExpired: () => token.hasExpired() };
-  return new Principal({ name, scope, quotas, grants, revoked: token.revoked, token: facts });
+  const tokenInfo = { id: token.id, maker, hasExpired: () => token.hasExpired() };
+  return new Principal({ name, scope, quotas, grants, revoked: token.revoked, token: tokenInfo });
 }

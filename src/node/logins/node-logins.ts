@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { waitUntil } from '../../base/time/waiting.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { perNode } from '../../host/host-of.js';
 import { passwordsOf } from '../../host/node-passwords.js';
-import { askEach } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { NodeSecrets } from '../../io/nodejs/node-secrets.js';
 import { registry } from '../../state/registry/feature.js';
@@ -24,7 +24,7 @@ export const sessionsContract = defineService('scalebus.console', {
 });
 const { endSession } = wiresOf(sessionsContract);
 /** How long a login waits for a starting node to load its accounts. */
-const accountsMs = 2000;
+const accountsWaitMs = 2000;
 
 /** Returns the session table of a node. The first call also registers the service that shares it with other nodes. */
 export const sessionsOf = perNode('sessions', ({ parts, clusterParts }): SessionTable => {
@@ -51,7 +51,7 @@ export function createLogins(
     secrets,
     passwords: passwordsOf(host),
     sha256: (bytes) => createHash('sha256').update(bytes).digest(),
-    waitForAccounts: () => waitUntil(clock, accountsMs, hasAccounts, (check) => host.startup.listen(check)),
+    waitForAccounts: () => waitUntil(clock, accountsWaitMs, hasAccounts, (check) => host.startup.listen(check)),
   });
   const tokens = new ApiTokens({
     registry: host.api(registry),
@@ -61,7 +61,7 @@ export function createLogins(
     logins,
     secrets,
     notifier: createTokenNotifier(host),
-    concerns: concernsOf(host),
+    concerns: healthOf(host),
     readMarks: () => readPasswordMarks(host),
   });
   return { logins, tokens };
@@ -73,7 +73,7 @@ export function createLogins(
 function createTokenNotifier(host: FeatureHost): TokenNotifier {
   const prefix = 'token ';
   return {
-    notifyRevoked: (id) => askEach(host.rpc, endSession, prefix + id, { timeoutMs: 1000 }),
+    notifyRevoked: (id) => callEachNode(host.rpc, endSession, prefix + id, { timeoutMs: 1000 }),
     onRevoked: (handle) =>
       sessionsOf(host).listen((name) => {
         if (name.startsWith(prefix)) handle(name.slice(prefix.length));

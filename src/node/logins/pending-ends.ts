@@ -3,7 +3,7 @@ import { BoundedMap } from '../../base/collections/bounded-map.js';
 import type { Logger } from '../../base/logger.js';
 import { retryPauseMs } from '../../base/time/retry.js';
 
-interface PendingEndParts {
+interface PendingRevocationDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Ends a login at the store that holds it. */
@@ -20,14 +20,14 @@ const idsMax = 10_000;
  * Retries ending logins whose store (a node or the registry) did not respond. Each store has one timer and gets one
  * call at a time.
  */
-export class PendingEnds {
-  readonly #parts: PendingEndParts;
+export class PendingRevocations {
+  readonly #parts: PendingRevocationDeps;
   /** The pending ids of each store, with the time at which retrying stops. */
   readonly #waiting = new Map<string, BoundedMap<string, number>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
 
-  constructor(parts: PendingEndParts) {
+  constructor(parts: PendingRevocationDeps) {
     this.#parts = parts;
   }
 

@@ -2,7 +2,7 @@ import type { AccountLogin, RsocketClient } from '../../cluster/link/link-option
 import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
 import { isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { remoteToHost } from '../../base/ip-range.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { Caller } from './caller.js';
@@ -15,14 +15,14 @@ type Host = FeatureHost<{ readonly tls?: unknown }>;
 export class RsocketLogins {
   readonly #host: Host;
   readonly #checks: ReturnType<typeof createLogins>;
-  readonly #log: FaultLog;
+  readonly #log: WarningLog;
   #hasWarned = false;
 
   constructor(host: Host) {
     const { access, clock, logger } = host.parts;
     this.#host = host;
     this.#checks = createLogins(host, { users: {}, login: undefined, accounts: access });
-    this.#log = new FaultLog(clock, logger);
+    this.#log = new WarningLog(clock, logger);
   }
 
   /** Authenticates a client. The message of a rejection is safe to show to an unauthenticated client. */

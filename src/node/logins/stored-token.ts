@@ -8,7 +8,7 @@ const { view, manage, publish, subscribe, request, call, follow, append, start, 
   roleFields.shape;
 
 /** The permissions to which a token can be limited. */
-export const tokenRights = fields({
+export const tokenPermissions = fields({
   view,
   manage,
   publish,
@@ -28,7 +28,7 @@ const time = having(count({ min: 0 }), { required: true });
 const storedFields = fields({
   user: text({ required: true }),
   label: text({ required: true }),
-  rights: tokenRights,
+  rights: tokenPermissions,
   /** The id of the token with which this one was created. */
   parent: text(),
   /** Password mark of the creator, set only if that account is a resource. See `FindPasswordMark`. */
@@ -48,7 +48,7 @@ export function pathToId(path: string): string {
 }
 
 /** The registry value of a token, parsed on first use. */
-export class TokenText {
+export class LazyToken {
   readonly text: string;
   #parsed: { readonly token: StoredToken | undefined } | undefined;
 

@@ -7,7 +7,7 @@ import { createYield } from '../../base/time/turns.js';
 import { cautiousMs, majorityMs } from '../../base/time/cautious-time.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
-import { pathToId, type StoredToken, TokenText } from './stored-token.js';
+import { pathToId, type StoredToken, LazyToken } from './stored-token.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
 export interface TokenListParts {
@@ -18,7 +18,7 @@ export interface TokenListParts {
 }
 
 /** A token that is still valid. */
-export interface LivingToken {
+export interface LiveToken {
   readonly id: string;
   readonly stored: StoredToken;
   readonly length: number;
@@ -26,7 +26,7 @@ export interface LivingToken {
 
 /** The tokens of the cluster at one moment. */
 export interface TokenListing {
-  readonly living: readonly LivingToken[];
+  readonly living: readonly LiveToken[];
   /** Ids of the tokens that have expired, whose parent or account is gone, or whose account's password has changed. */
   readonly endedIds: readonly string[];
   /** Returns the password mark of an account. `undefined` if the resources cannot be read. */
@@ -35,19 +35,19 @@ export interface TokenListing {
 
 const tokensOfUserMax = 100;
 /** A token uses one quota unit per 500 characters, so that the quotas also limit the size of the registry. */
-const placeLength = 500;
-const placesMax = { ofTenant: 1000, ofCluster: 10_000 };
+const unitLength = 500;
+const unitsMax = { ofTenant: 1000, ofCluster: 10_000 };
 /**
  * The second half of the cluster's quota is reserved for owners that use little, so that other owners cannot lock them
  * out.
  */
-const crowded = { places: placesMax.ofCluster / 2, placesOfOwnerMax: 10 };
+const crowded = { places: unitsMax.ofCluster / 2, placesOfOwnerMax: 10 };
 
 /** Reads all tokens, in time slices. Concurrent requests share one read, and each token is parsed only once. */
 export class TokenList {
   readonly #parts: TokenListParts;
-  readonly #inTurn = createSerializer();
-  #texts: ReadonlyMap<string, TokenText> = new Map();
+  readonly #serialize = createSerializer();
+  #parsed: ReadonlyMap<string, LazyToken> = new Map();
   /** The read that is queued but has not started yet. New requests share it. */
   #next: Promise<TokenListing> | undefined;
 
@@ -57,7 +57,7 @@ export class TokenList {
 
   /** Returns a listing whose read starts after this call, so that it includes every earlier change. */
   read(): Promise<TokenListing> {
-    this.#next ??= this.#inTurn(() => {
+    this.#next ??= this.#serialize(() => {
       this.#next = undefined;
       return this.#readNow();
     });
@@ -75,7 +75,7 @@ export class TokenList {
     });
     const pause = createYield(clock);
     const ids = new Set(entries.map(({ path }) => pathToId(path)));
-    const texts = new Map<string, TokenText>();
+    const parsed = new Map<string, LazyToken>();
     const marks = new Map<string, string | undefined>();
     const hasEnded = async ({ user, parent, mark, expiresMs }: StoredToken): Promise<boolean> => {
       if (expiresMs <= cautiousMs(clock) || (parent !== undefined && !ids.has(parent))) return true;
@@ -83,20 +83,20 @@ export class TokenList {
       if (!marks.has(user)) marks.set(user, await findMark(user));
       return mark !== marks.get(user);
     };
-    const living: LivingToken[] = [];
+    const living: LiveToken[] = [];
     const endedIds: string[] = [];
     for (const { path, value } of entries) {
       await pause();
       const id = pathToId(path);
-      const known = this.#texts.get(id);
-      const text = known?.text === value ? known : new TokenText(value);
-      texts.set(id, text);
+      const known = this.#parsed.get(id);
+      const text = known?.text === value ? known : new LazyToken(value);
+      parsed.set(id, text);
       const stored = text.token;
       if (stored === undefined) continue;
       if (await hasEnded(stored)) endedIds.push(id);
       else if (stored.expiresMs > majorityMs(clock)) living.push({ id, stored, length: value.length });
     }
-    this.#texts = texts;
+    this.#parsed = parsed;
     return { living, endedIds, findMark };
   }
 }
@@ -108,19 +108,19 @@ export function ownerOf(user: string): string {
 }
 
 /** Throws `overloaded` unless the user may have another token with this many characters. */
-export function requireCapacity(living: readonly LivingToken[], user: string, length: number): void {
-  const countPlaces = (tokens: readonly LivingToken[]): number =>
-    tokens.reduce((sum, one) => sum + Math.ceil(one.length / placeLength), Math.ceil(length / placeLength));
+export function requireCapacity(living: readonly LiveToken[], user: string, length: number): void {
+  const countUnits = (tokens: readonly LiveToken[]): number =>
+    tokens.reduce((sum, one) => sum + Math.ceil(one.length / unitLength), Math.ceil(length / unitLength));
   const owner = ownerOf(user);
   const owned = living.filter(({ stored }) => ownerOf(stored.user) === owner);
-  const [all, own] = [countPlaces(living), countPlaces(owned)];
+  const [all, own] = [countUnits(living), countUnits(owned)];
   if (owned.filter(({ stored }) => stored.user === user).length >= tokensOfUserMax) {
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }
-  if (own > placesMax.ofTenant) {
+  if (own > unitsMax.ofTenant) {
     throw new ClusterError('overloaded', `${owner} has too many tokens: revoke some`);
   }
-  if (all > placesMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
+  if (all > unitsMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
     throw new ClusterError('overloaded', `the cluster has too many tokens to add one for ${owner}: revoke some`);
   }
 }

@@ -57,8 +57,8 @@ export function resolveDataKeys(given: GivenKeys, sources: DataKeySources): read
 }
 
 function readKeys(file: string, data: string | undefined, { readText }: DataKeySources): readonly string[] {
-  const way = data === undefined ? '..' : relative(data, file);
-  if (way.split(sep)[0] !== '..' && !isAbsolute(way)) {
+  const relativePath = data === undefined ? '..' : relative(data, file);
+  if (relativePath.split(sep)[0] !== '..' && !isAbsolute(relativePath)) {
     throw invalid(
       'option dataKeyFile: keep the file outside the data directory, or each copy of the directory has the key',
     );

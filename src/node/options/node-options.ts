@@ -35,8 +35,8 @@ export interface ResolvedNodeOptions
  * Validates the options and fills in the defaults. Throws `invalid-options` or `insecure-address`, naming the option
  * and the expected value.
  */
-export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
-  const given = read(nodeFields, asked, { of: 'createNode' });
+export function resolveNodeOptions(options: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
+  const given = read(nodeFields, options, { of: 'createNode' });
   checkDisk(given);
   const core = resolveCoreOptions(given, sources);
   return {

@@ -16,7 +16,7 @@ export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
   if (group === undefined && !(parts.metrics instanceof ProcessMetrics)) return textToBytes(own.metricsText());
   if (group === undefined) return mergeMetricLines(parts.clock, await readMetricLines(parts, { processes: 1 }));
   const members = all.filter(({ tags }) => tags['process.group'] === group);
-  const answers = await Promise.allSettled(
+  const results = await Promise.allSettled(
     members.map(({ node, tags }) =>
       operate(rpc, { node, timeoutMs: 3000 }, 'metricLines', {
         process: Number(tags['process']),
@@ -26,6 +26,6 @@ export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
   );
   return mergeMetricLines(
     parts.clock,
-    answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : [])),
+    results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])),
   );
 }

@@ -11,14 +11,14 @@ import type { Connection, Connections, ConnectionServer, DialOptions } from '../
  */
 export class LocalConnections implements Connections {
   readonly #tcp: Connections;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #logger: Logger;
   readonly #advertised: Address | undefined;
   #ownHosts: readonly string[] = [];
 
-  constructor(tcp: Connections, folder: string, logger: Logger, advertised: Address | undefined) {
+  constructor(tcp: Connections, directory: string, logger: Logger, advertised: Address | undefined) {
     this.#tcp = tcp;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#logger = logger;
     this.#advertised = advertised;
   }
@@ -30,11 +30,11 @@ export class LocalConnections implements Connections {
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const server = await this.#tcp.listen(local, accept);
     const own = this.#advertised ?? server.local;
-    const isEvery = own.host === '0.0.0.0' || own.host === '::';
-    this.#ownHosts = isEvery
+    const isWildcard = own.host === '0.0.0.0' || own.host === '::';
+    this.#ownHosts = isWildcard
       ? Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address))
       : [own.host];
-    const path = join(this.#folder, String(own.port));
+    const path = join(this.#directory, String(own.port));
     try {
       // This process holds the port, so an existing file was left by a killed process.
       rmSync(path, { force: true });
@@ -50,7 +50,7 @@ export class LocalConnections implements Connections {
   }
 
   dial(to: Address, options: DialOptions): Promise<Connection> {
-    const path = join(this.#folder, String(to.port));
+    const path = join(this.#directory, String(to.port));
     if (!this.#ownHosts.includes(to.host) || !existsSync(path)) return this.#tcp.dial(to, options);
     // Fall back to TCP: the file may be left by a killed process whose port another program now uses.
     return this.#tcp.dial({ host: path, port: 0 }, options).catch(() => this.#tcp.dial(to, options));

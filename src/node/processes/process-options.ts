@@ -6,10 +6,10 @@ import { nodeFields } from '../options/node-fields.js';
 import type { NodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
 import { isRestoredLabel } from '../../base/restored-label.js';
-import { readFolderName } from '../../io/nodejs/folder-name.js';
+import { readStoredNodeName } from '../../io/nodejs/folder-name.js';
 
 /** The position of one process among the processes of a machine. */
-export interface ProcessPlace {
+export interface ProcessPosition {
   /** The number of the process, starting at 1. */
   readonly number: number;
   /** The name of the process group, which is also that of the first node. */
@@ -22,7 +22,7 @@ export interface ProcessPlace {
  * Derives the options of one process. The first process keeps the name, the port and the registry vote, so that a
  * single node can grow into several.
  */
-export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPlace): NodeOptions {
+export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPosition): NodeOptions {
   // Normalize to one spelling per option, so that the overrides below cannot set an option twice.
   const options = read(nodeFields, given, { of: 'createNode', withoutDefaults: true });
   const { port, data, edge, profile = local() } = options;
@@ -60,5 +60,5 @@ function withoutVote(registry: NodeOptions['registry']): NodeOptions['registry']
  */
 function findRestoredName({ name, label, data }: NodeOptions, number: number): string | undefined {
   if (name !== undefined || data === undefined || !isRestoredLabel(label)) return undefined;
-  return readFolderName(join(data, String(number)));
+  return readStoredNodeName(join(data, String(number)));
 }

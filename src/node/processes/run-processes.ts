@@ -23,12 +23,12 @@ export async function runProcesses(options: ProcessesOptions, setup: (node: Clus
   checkObject('options', 'give the options of the nodes', options);
   checkFunction('setup', setup);
   const { processes = 'auto', ...shared } = options;
-  const asked = new AbortController();
-  const stop = (): void => asked.abort();
+  const stopRequest = new AbortController();
+  const stop = (): void => stopRequest.abort();
   process.on('SIGINT', stop).on('SIGTERM', stop);
   try {
-    if (isSupervised()) await runOne(shared, setup, asked.signal);
-    else await (await import('./supervise.js')).supervise(processes, shared, asked.signal);
+    if (isSupervised()) await runOne(shared, setup, stopRequest.signal);
+    else await (await import('./supervise.js')).supervise(processes, shared, stopRequest.signal);
   } finally {
     process.off('SIGINT', stop).off('SIGTERM', stop);
   }
@@ -38,7 +38,7 @@ async function runOne(options: NodeOptions, setup: (node: ClusterNode) => unknow
   const { runSupervised } = await import('./supervised-process.js');
   await runSupervised(options, async (node, { onJoined, onReady }) => {
     if (signal.aborted) return;
-    const asked = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
+    const stopRequest = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
     const work = async (): Promise<void> => {
       await node.start();
       const ended = node.members$.forEach(() => undefined);
@@ -49,7 +49,7 @@ async function runOne(options: NodeOptions, setup: (node: ClusterNode) => unknow
       if (!wasDrained(node)) throw new ClusterError('stopped', `node ${node.name} has stopped by itself`);
     };
     try {
-      await Promise.race([asked, work()]);
+      await Promise.race([stopRequest, work()]);
     } finally {
       await node.stop();
     }

@@ -112,10 +112,10 @@ function checkOptions({ data, nodes, storage }: NodeOptions, count: number, logg
       `${data} is the data directory of a single node: move its contents to ${join(data, '1')}`,
     );
   }
-  const folder = join(data, String(count + 1));
-  if (existsSync(folder)) {
+  const unusedDirectory = join(data, String(count + 1));
+  if (existsSync(unusedDirectory)) {
     logger.warn('no process uses this data directory: run more processes, or delete it if its node was drained', {
-      folder,
+      folder: unusedDirectory,
     });
   }
 }

@@ -17,7 +17,7 @@ export interface SupervisorDeps {
   readonly onEnd: (error: ClusterError | undefined) => void;
 }
 
-interface Supervised {
+interface SupervisedProcess {
   readonly number: number;
   /** `waiting` is the backoff before a restart, and `leaving` follows a `drain` or `stop` command. */
   state: 'down' | 'waiting' | 'starting' | 'ready' | 'leaving';
@@ -51,10 +51,10 @@ const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 30_000 };
  */
 export class Supervisor {
   readonly #deps: SupervisorDeps;
-  readonly #all: readonly Supervised[];
+  readonly #all: readonly SupervisedProcess[];
   #phase: 'starting' | 'running' | 'stopping' | 'ended' = 'starting';
   /** The processes that the rolling restart has yet to replace. The first one is in progress. */
-  #replacing: Supervised[] = [];
+  #replacing: SupervisedProcess[] = [];
   /** True if a rolling restart was requested and has not begun. */
   #isReplaceDue = false;
   /** The first failure outside the phase `running`, which is passed to `onEnd`. */
@@ -166,7 +166,7 @@ export class Supervisor {
     this.#isReplaceDue = false;
   }
 
-  #restartLater(one: Supervised, before: Supervised['state'], { message: reason }: ClusterError): void {
+  #restartLater(one: SupervisedProcess, before: SupervisedProcess['state'], { message: reason }: ClusterError): void {
     const { clock, logger } = this.#deps;
     if (before === 'starting') this.#abortReplacing(reason);
     else if (clock.now() - one.readyAt > backoff.backoffMaxMs) one.failures = 0;
@@ -177,7 +177,7 @@ export class Supervisor {
     one.cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.#start(one));
   }
 
-  #start(one: Supervised): void {
+  #start(one: SupervisedProcess): void {
     this.#enter(one, 'starting');
     this.#killAfter(one, startMaxMs);
     this.#deps.start(
@@ -186,13 +186,13 @@ export class Supervisor {
     );
   }
 
-  #leave(one: Supervised, command: ProcessCommand, limitMs: number): void {
+  #leave(one: SupervisedProcess, command: ProcessCommand, limitMs: number): void {
     this.#enter(one, 'leaving');
     this.#killAfter(one, limitMs);
     this.#deps.send(one.number, command);
   }
 
-  #killAfter(one: Supervised, limitMs: number): void {
+  #killAfter(one: SupervisedProcess, limitMs: number): void {
     const { clock, logger, send } = this.#deps;
     one.cancelTimer = clock.setTimer(after(clock.now(), limitMs), () => {
       logger.error('a process takes too long, and is killed', { process: one.number, state: one.state, limitMs });
@@ -200,7 +200,7 @@ export class Supervisor {
     });
   }
 
-  #enter(one: Supervised, state: Supervised['state']): void {
+  #enter(one: SupervisedProcess, state: SupervisedProcess['state']): void {
     one.cancelTimer?.();
     one.state = state;
   }
@@ -211,7 +211,7 @@ export class Supervisor {
     this.#deps.onEnd(this.#error);
   }
 
-  #find(number: number): Supervised {
+  #find(number: number): SupervisedProcess {
     const one = this.#all[number - 1];
     if (one === undefined) throw new ClusterError('internal', `there is no process ${number}`);
     return one;

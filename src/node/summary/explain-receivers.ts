@@ -4,8 +4,8 @@ import type { SimilarSubscription } from './api.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
 import type { ExplainedGroup, Explanation } from '../../cluster/bus/explain.js';
-import { askEach } from '../../host/operations/ask-nodes.js';
-import type { AskedNode } from '../../host/operations/operation-request.js';
+import { callEachNode } from '../../host/operations/ask-nodes.js';
+import type { RequestNode } from '../../host/operations/operation-request.js';
 import { defineWire } from '../../host/operations/wire.js';
 import { type ExplainQuery, guestContract } from '../guests/guest-contract.js';
 
@@ -38,13 +38,13 @@ const receiversMax = 500;
 
 /** Compares the publisher's routes with the subscriptions that each node actually has. */
 export async function explainReceivers(
-  own: AskedNode,
+  own: RequestNode,
   given: string,
   from: string,
   options: InvokeOptions,
 ): Promise<Receivers> {
   const topic = normalizeTopic(given);
-  const { answers } = await askEach(own.rpc, explain, { topic, similar: true }, options);
+  const { answers } = await callEachNode(own.rpc, explain, { topic, similar: true }, options);
   const views = new Map(answers.map(({ node, answer }) => [node, answer]));
   const publisher = views.get(from);
   if (publisher === undefined) {

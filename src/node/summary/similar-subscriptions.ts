@@ -41,8 +41,8 @@ function findDifference(given: readonly string[], topic: readonly string[]): str
     : undefined;
 }
 
-function matches(wanted: string, segment: string): boolean {
-  return wanted === '*' || wanted === '**' || wanted.startsWith('{') || wanted === segment;
+function matches(expected: string, segment: string): boolean {
+  return expected === '*' || expected === '**' || expected.startsWith('{') || expected === segment;
 }
 
 /** Lowercases a segment and strips a plural `s`. */

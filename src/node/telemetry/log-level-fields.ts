@@ -8,14 +8,14 @@ import { optional, required } from '../../host/operations/inputs.js';
 export const levelDuration = duration({ defaultValue: '15m', min: '1s', max: '24h' });
 
 /** A level, or `default` for the level with which a node started. */
-export const wantedLevel = choice([...logLevels, 'default']);
+export const requestedLevel = choice([...logLevels, 'default']);
 
 /** The input for querying the log levels of running nodes. */
 export const levelQueryFields = fields({ node: optional('all by default') });
 
 /** The input for changing the log levels of running nodes. */
 export const levelChangeFields = fields({
-  level: required('error, warn, info or debug; default goes back to the level of the options', wantedLevel),
+  level: required('error, warn, info or debug; default goes back to the level of the options', requestedLevel),
   ...levelQueryFields.shape,
   durationMs: optional('time until the nodes go back to their default', levelDuration),
 });

@@ -3,7 +3,7 @@ import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { read } from '../../config/read.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { servedContract } from '../guests/guest-contract.js';
 import {
@@ -26,10 +26,10 @@ const { ownLogLevel } = wiresOf(servedContract);
 export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): ServiceHandlers<LevelMethods> {
   const printer = logger instanceof NodeLogger ? logger.printer : undefined;
   return {
-    logLevels: (query) => askNodes(rpc, read(levelQueryFields, query).node, undefined),
+    logLevels: (query) => callNodes(rpc, read(levelQueryFields, query).node, undefined),
     setLogLevel: async (given) => {
       const { node, ...change } = read(levelChangeFields, given);
-      const levels = await askNodes(rpc, node, change);
+      const levels = await callNodes(rpc, node, change);
       if (node === undefined || levels.rows[0]?.level !== undefined) return levels;
       const [missing] = levels.missing;
       if (missing !== undefined) throw new ClusterError('unavailable', `node ${node}: ${missing.error}`);
@@ -47,18 +47,18 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
   };
 }
 
-async function askNodes(rpc: RpcApi, only: string | undefined, change: LevelChange | undefined): Promise<NodeLevels> {
+async function callNodes(rpc: RpcApi, only: string | undefined, change: LevelChange | undefined): Promise<NodeLevels> {
   const nodes = nodesOf(rpc, servedContract).filter((node) => only === undefined || node === only);
   if (nodes.length === 0) {
     throw new ClusterError('not-found', `there is no node ${only?.slice(0, 200)}; see scalebus members`, {
       ran: false,
     });
   }
-  const able = new Set(nodesOf(rpc, servedContract, ownLogLevel.name));
+  const capable = new Set(nodesOf(rpc, servedContract, ownLogLevel.name));
   const results = await Promise.all(
     nodes.map(async (node): Promise<NodeLevel | NodeLevels['missing'][number]> => {
-      if (!able.has(node)) return { node, error: 'its release has no log level' };
-      return ask(rpc, ownLogLevel, change, { node, timeoutMs: 2000 }).catch((error: unknown) => ({
+      if (!capable.has(node)) return { node, error: 'its release has no log level' };
+      return callWire(rpc, ownLogLevel, change, { node, timeoutMs: 2000 }).catch((error: unknown) => ({
         node,
         error: errorText(error),
       }));

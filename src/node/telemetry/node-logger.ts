@@ -2,7 +2,7 @@ import { isTelemetryTopic } from '../../cluster/bus/followers.js';
 import type { Clock } from '../../base/clock.js';
 import { StackLimit } from '../../base/handler-bugs.js';
 import type { LogFields, Logger } from '../../base/logger.js';
-import { fieldToText, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.js';
+import { fieldToString, RepeatLimitLogger } from '../../io/nodejs/repeat-limit-logger.js';
 import type { FollowFeed } from '../../host/follow-feed.js';
 import { findDevice, type NodeTracing } from './node-tracing.js';
 
@@ -64,7 +64,7 @@ export class NodeLogger implements Logger {
 function toPlain(value: unknown): unknown {
   if (typeof value === 'number' || typeof value === 'boolean') return value;
   // Truncation may split a surrogate pair.
-  return fieldToText(value)
+  return fieldToString(value)
     .slice(0, 1000)
     .replaceAll(/\p{Surrogate}/gu, '\ufffd');
 }

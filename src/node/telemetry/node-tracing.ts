@@ -112,8 +112,8 @@ export class NodeTracing implements Tracing {
     const { node, clock, feed } = this.#deps;
     const { name, kind, topic } = work;
     const { traceId, spanId, parentId } = sdk ?? {
-      traceId: parent?.traceId ?? this.#draw(4),
-      spanId: this.#draw(2),
+      traceId: parent?.traceId ?? this.#randomHex(4),
+      spanId: this.#randomHex(2),
       parentId: parent?.spanId,
     };
     const span: OpenSpan = { traceId, spanId, origin, topic, isOpen: true };
@@ -158,7 +158,7 @@ export class NodeTracing implements Tracing {
     };
   }
 
-  #draw(words: number): string {
+  #randomHex(words: number): string {
     return Array.from({ length: words }, () =>
       this.#deps.random
         .below(2 ** 32)

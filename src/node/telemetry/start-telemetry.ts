@@ -25,8 +25,8 @@ export function startTelemetry(
   { name, telemetry: { sdk, follow } }: { readonly name: string; readonly telemetry: Resolved<typeof telemetryFields> },
 ): () => void {
   const { followers } = bus;
-  const [spans, lines] = [spansPerSecondMax, linesPerSecondMax].map((most) =>
-    follow ? new FollowFeed({ bus, clock, metrics }, most) : undefined,
+  const [spans, lines] = [spansPerSecondMax, linesPerSecondMax].map((perSecondMax) =>
+    follow ? new FollowFeed({ bus, clock, metrics }, perSecondMax) : undefined,
   );
   const tracing = new NodeTracing({
     node: name,

@@ -11,7 +11,7 @@ import { ByteReader } from '../../base/bytes.js';
 import type { NodeId } from '../../base/ids.js';
 import { nodeNameBytesMax } from '../../base/limits.js';
 import type { PayloadView } from '../../base/payload-view.js';
-import { RepeatedText } from '../../base/repeated-text.js';
+import { RepeatedStringReader } from '../../base/repeated-text.js';
 import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
 import type { CallId } from './arrived-call.js';
 
@@ -102,6 +102,6 @@ export function takeData(payload: PayloadView): Uint8Array {
 }
 
 const pool = new BytePool();
-const roleName = new RepeatedText();
+const roleName = new RepeatedStringReader();
 /** Initial buffer size, which normally fits all metadata except the key. */
 const headBytes = 256;

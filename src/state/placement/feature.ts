@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { copiesOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import type { HostNode } from '../../host/host-node.js';
 import { hostOf } from '../../host/host-of.js';
@@ -26,7 +26,7 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
       { id: 'node' },
     );
     // Start placement now, because the rules of other nodes may need this node for their replicas.
-    if (copiesOf(host) !== undefined) await host.use(placement);
+    if (replicationFactorOf(host) !== undefined) await host.use(placement);
   },
 });
 

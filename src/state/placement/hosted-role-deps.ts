@@ -2,8 +2,8 @@ import type { ZoneOf } from '../../host/zones.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { SharedTable } from '../../cluster/table/api.js';
-import type { Concerns } from '../../host/concerns.js';
-import type { Copies } from '../../host/copies.js';
+import type { NodeHealth } from '../../host/concerns.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { Registry } from '../registry/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { RoleView } from './role-view.js';
@@ -17,7 +17,7 @@ export interface HostedRoleDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly concerns: Pick<Concerns, 'raise'>;
+  readonly concerns: Pick<NodeHealth, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly table: SharedTable;
   readonly machine: PlacementMachine;
@@ -25,7 +25,7 @@ export interface HostedRoleDeps {
   readonly state: StateStore | undefined;
   readonly dataDirectories: MemberFolders;
   readonly registry: () => Registry;
-  readonly copies: Copies | undefined;
+  readonly copies: ReplicationFactor | undefined;
   /** The host on which a node runs. Replicas are placed on different hosts. */
   readonly hostOf: (node: string) => string;
   readonly zoneOf: ZoneOf;

@@ -3,7 +3,7 @@ import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ByteReader } from '../../base/bytes.js';
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
@@ -18,8 +18,8 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
 import type { SinkRole } from '../sinks/api.js';
-import type { Concerns } from '../../host/concerns.js';
-import type { Copies } from '../../host/copies.js';
+import type { NodeHealth } from '../../host/concerns.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { Startup } from '../../host/startup.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { SharedTable, TableChange } from '../../cluster/table/api.js';
@@ -47,7 +47,7 @@ export interface NodePlacementDeps {
   readonly logger: Logger;
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
-  readonly concerns: Pick<Concerns, 'raise'>;
+  readonly concerns: Pick<NodeHealth, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly startup: Pick<Startup, 'add'>;
   /** The state store; `undefined` on a node without a data directory. */
@@ -56,7 +56,7 @@ export interface NodePlacementDeps {
   readonly dataDirectories: MemberFolders;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of the node. */
-  readonly copies: Copies | undefined;
+  readonly copies: ReplicationFactor | undefined;
   /** Returns the registry. Called only for strict roles. */
   readonly registry: () => Registry;
 }
@@ -102,7 +102,7 @@ export class NodePlacement implements Placement {
    * process.
    */
   #restMs = 0;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   readonly #capacity: StoreCapacity;
   /** The promise of `stop`, once that was called. */
   #stopping: Promise<void> | undefined;
@@ -112,7 +112,7 @@ export class NodePlacement implements Placement {
   constructor(deps: NodePlacementDeps) {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
-    this.#faults = new FaultLog(deps.clock, deps.logger);
+    this.#faults = new WarningLog(deps.clock, deps.logger);
     this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#faults);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();

@@ -1,4 +1,4 @@
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { RoleInfo } from './api.js';
 import { claimsPath } from './claim-text.js';
 import type { RoleContext } from './machine/role-context.js';
@@ -9,7 +9,7 @@ import type { RoleContext } from './machine/role-context.js';
 export class RoleConcerns {
   readonly #role: string;
   readonly #subject: string;
-  readonly #concerns: Pick<Concerns, 'raise'>;
+  readonly #concerns: Pick<NodeHealth, 'raise'>;
   #dropped = 0;
   #areStopped = false;
   #aloneSince: number | undefined;
@@ -18,7 +18,7 @@ export class RoleConcerns {
   #clearOneDisk: (() => void) | undefined;
   #clearVersions: (() => void) | undefined;
 
-  constructor(role: string, concerns: Pick<Concerns, 'raise'>) {
+  constructor(role: string, concerns: Pick<NodeHealth, 'raise'>) {
     this.#role = role;
     this.#subject = `keys of ${role}`;
     this.#concerns = concerns;

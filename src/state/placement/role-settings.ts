@@ -1,4 +1,4 @@
-import type { Copies } from '../../host/copies.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { PlacementRole } from './api.js';
 import type { RoleSettings } from './machine/role-context.js';
 import type { RoleView } from './role-view.js';
@@ -9,7 +9,7 @@ import type { RoleView } from './role-view.js';
  */
 export function chooseSettings(
   definition: PlacementRole,
-  nodeCopies: Copies | undefined,
+  nodeCopies: ReplicationFactor | undefined,
   { nodes, strict = false }: Pick<RoleView, 'nodes' | 'strict'>,
 ): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts'> {
   const { copies: wanted = nodeCopies ?? 2, lease = true, stored = true } = definition;

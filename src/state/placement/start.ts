@@ -1,8 +1,8 @@
 import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
 import type { Placement } from './api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import { concernsOf } from '../../host/concerns.js';
-import { copiesOf } from '../../host/copies.js';
+import { healthOf } from '../../host/concerns.js';
+import { replicationFactorOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
@@ -47,9 +47,9 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
   const placement = new NodePlacement({
     ...shared,
-    concerns: concernsOf(host),
+    concerns: healthOf(host),
     degraded: degradedNodesOf(host),
-    copies: copiesOf(host),
+    copies: replicationFactorOf(host),
     zoneOf: host.clusterParts.zoneOf,
     state,
     spared,
@@ -61,7 +61,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   });
   const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
   const sinkCopies =
-    copiesOf(host) === undefined
+    replicationFactorOf(host) === undefined
       ? undefined
       : new SinkCopies({ self: host.name, clock, logger, sinks: nodeSinksOf(host), placement, isStored });
   const stop = (): Promise<void> => {

@@ -3,9 +3,9 @@ import { PushQueue } from '../../base/collections/push-queue.js';
 import { ClusterError } from '../../base/errors.js';
 import type { FeatureRef } from '../../host/feature.js';
 import { itemEvents, liveItems } from '../../host/operations/live.js';
-import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
+import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
 import { boolean, duration, fields } from '../../config/kinds.js';
-import { optional, required, whole } from '../../host/operations/inputs.js';
+import { optional, required, nonNegativeInteger } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page, takeRows } from '../../host/operations/paging.js';
 import type { RegistryEvent } from './api.js';
@@ -17,7 +17,7 @@ const change = { right: ['manage', 'registry'], audit: ['path'] } as const;
 const below = optional('/ by default');
 const key = {
   path: required('the key'),
-  ifRevision: optional('the revision that the key must have; 0 if it must not exist', whole),
+  ifRevision: optional('the revision that the key must have; 0 if it must not exist', nonNegativeInteger),
 };
 const ticket = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
@@ -46,7 +46,10 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'stream the changes of a key and of the keys below it',
-    input: fields({ path: below, afterRevision: required('the revision that /api/registry has given', whole) }),
+    input: fields({
+      path: below,
+      afterRevision: required('the revision that /api/registry has given', nonNegativeInteger),
+    }),
     http: 'GET /api/registry/live',
     events: itemEvents,
     answer: ({ path = '/', afterRevision }, request) =>
@@ -117,7 +120,7 @@ export const operations = [
 ];
 
 /** An export reveals the same secrets as a backup, so it requires the permissions for that too. */
-function requireExport(_input: object, caller: RightHolder): void {
+function requireExport(_input: object, caller: PermissionHolder): void {
   for (const area of ['registry', 'resources', 'cluster']) caller.require('manage', area);
   if (caller.deviceScope === undefined) return;
   throw new ClusterError('unauthorized', `an export has all secrets, and ${caller.name} is limited to some devices`, {

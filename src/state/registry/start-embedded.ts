@@ -15,7 +15,7 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
-import { type Concern, concernsOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/concerns.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { noteOpening } from '../../host/readiness.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -52,7 +52,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       address: parts.address,
       clock,
       logger,
-      concerns: concernsOf(host),
+      concerns: healthOf(host),
       storage,
       firstVoters,
       acceptCorruption: acceptDamage,
@@ -69,8 +69,8 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
-  concernsOf(host).addCheck(() => compareVoters(firstVoters, voters()), 'voters');
-  concernsOf(host).addCheck(() => checkRegistrySize(server.voter?.state.store.bytes ?? 0), 'registry-size');
+  healthOf(host).addCheck(() => compareVoters(firstVoters, voters()), 'voters');
+  healthOf(host).addCheck(() => checkRegistrySize(server.voter?.state.store.bytes ?? 0), 'registry-size');
   const connect = ({ timeoutMs }: { readonly timeoutMs: number }): EmbeddedBackend =>
     new EmbeddedBackend({ clock, dial: server.dial, voters, client: createId(), timeoutMs });
   return {

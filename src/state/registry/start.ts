@@ -1,7 +1,7 @@
 import { findAddress } from '../../base/address.js';
 import { must } from '../../base/assert.js';
 import { errorText, withoutCode } from '../../base/errors.js';
-import { type Concern, concernsOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/concerns.js';
 import { RegistryClient } from './client/registry-client.js';
 import type { OwnFacts } from './client/service-directory.js';
 import { repeat } from './client/waiting.js';
@@ -9,7 +9,7 @@ import type { Registry, RegistryState } from './api.js';
 import type { RegistryHostOptions, RunningRegistry } from './node-registry.js';
 import { startEmbedded } from './start-embedded.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { readProcessFacts } from '../../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../../io/nodejs/process-facts.js';
 import { registryMetrics } from './registry-metrics.js';
 
 type RegistryHost = FeatureHost<RegistryHostOptions>;
@@ -49,7 +49,7 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     if (state === 'connected' || state === 'reconnected') clearConcern?.();
     reportState(host, state);
   });
-  concernsOf(host).addCheck(() => findConcerns(registry.state, embedded?.findWarnings() ?? []), 'registry');
+  healthOf(host).addCheck(() => findConcerns(registry.state, embedded?.findWarnings() ?? []), 'registry');
   if (register !== undefined) registerNode(host, registry, register);
   const stop = async (): Promise<void> => {
     try {
@@ -74,7 +74,7 @@ function findConcerns(state: RegistryState, ofVoters: readonly Concern[]): reado
 }
 
 function raiseOutage(host: RegistryHost, error: Error): () => void {
-  return concernsOf(host).raise({
+  return healthOf(host).raise({
     check: 'registry',
     kind: 'stopped',
     subject: 'registry',
@@ -85,7 +85,7 @@ function raiseOutage(host: RegistryHost, error: Error): () => void {
 
 function describeNode({ clusterParts, options, environment }: RegistryHost): OwnFacts {
   const { host, port } = must(findAddress(clusterParts.address), 'the address of the node');
-  return { node: options.name, host, port, ...(environment.processFacts ?? readProcessFacts(host)) };
+  return { node: options.name, host, port, ...(environment.processFacts ?? readProcessInfo(host)) };
 }
 
 const states: readonly RegistryState[] = ['connecting', 'connected', 'suspended', 'lost', 'reconnected'];

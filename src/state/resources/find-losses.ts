@@ -1,5 +1,5 @@
 import { createYield } from '../../base/time/turns.js';
-import { type Grace, graceMs } from '../../host/data-owners.js';
+import { type GracePeriod, graceMs } from '../../host/data-owners.js';
 import type { DataLoss, ResourceDocument } from '../../host/resource-kind.js';
 import type { ResourceChange } from './api.js';
 import { withDocument } from './find-broken.js';
@@ -28,13 +28,13 @@ interface Planned<Change> {
 export async function findLosses<Change extends ResourceChange>(
   deps: LossDeps,
   { log, next, changes, purged }: Planned<Change>,
-): Promise<{ readonly changes: readonly Change[]; readonly graces: readonly Grace[] }> {
+): Promise<{ readonly changes: readonly Change[]; readonly graces: readonly GracePeriod[] }> {
   const nowMs = Math.floor(deps.clock.wallMs());
   const period = { revision: log.revision + 1, untilMs: nowMs + graceMs };
   const last = new Map(log.commits.flatMap(({ resources }) => resources.map((one) => [one.id, one] as const)));
   const pause = createYield(deps.clock);
   const undo = deps.allKeepGraces() && { undoUntilMs: period.untilMs };
-  const graces = new Map<string, Grace>();
+  const graces = new Map<string, GracePeriod>();
   const described: Change[] = [];
   for (const change of changes) {
     const { id } = change;
@@ -74,7 +74,10 @@ function hasRoles(id: string): boolean {
 }
 
 /** Returns the changes as shown to the user, including every purge, even that of an unchanged resource. */
-export function withPurges(changes: readonly ResourceChange[], graces: readonly Grace[]): readonly ResourceChange[] {
+export function withPurges(
+  changes: readonly ResourceChange[],
+  graces: readonly GracePeriod[],
+): readonly ResourceChange[] {
   const changed = new Set(changes.map(({ id }) => id));
   const deletes = ['what it has given up during the last day'];
   const losing = new Set(graces.map(({ id }) => id));

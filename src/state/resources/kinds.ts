@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
-import { isHeardLate, type LateChange } from '../../cluster/access/revocations.js';
+import { isReceivedLate, type LateChange } from '../../cluster/access/revocations.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { streams } from '../streams/feature.js';
 import type { Variables } from '../../config/field.js';
@@ -45,7 +45,7 @@ export function createKinds(
   const { access } = host.options;
   const findLate = (): LateChange | undefined => {
     const atMs = findCommitMs();
-    return atMs !== undefined && isHeardLate(atMs, host.parts.clock.wallMs())
+    return atMs !== undefined && isReceivedLate(atMs, host.parts.clock.wallMs())
       ? { atMs, isCheckedHere: true }
       : undefined;
   };

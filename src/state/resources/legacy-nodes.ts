@@ -1,7 +1,7 @@
 /** Compatibility with nodes up to release 23bcc59, which do not support tenants. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
-import { byTag, findLacking } from '../../host/capabilities.js';
-import { concernsOf } from '../../host/concerns.js';
+import { byTag, findMissingCapability } from '../../host/capabilities.js';
+import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { resourceService } from './api/resource-changes.js';
 import type { ResourceMirror } from './resource-mirror.js';
@@ -12,7 +12,7 @@ export const tenantsTag = 'knows-tenants';
 
 /** Returns the nodes that would treat the names and topics of tenants as ordinary ones. */
 export function findNodesWithoutTenants(rpc: Pick<RpcApi, 'instances'>): readonly string[] {
-  return findLacking(rpc.instances(resourceService.name), byTag(tenantsTag));
+  return findMissingCapability(rpc.instances(resourceService.name), byTag(tenantsTag));
 }
 
 /**
@@ -33,7 +33,7 @@ export function reportNodesWithoutTenants(node: HostNode, mirror: ResourceMirror
     const message = `nodes of an earlier release do not keep tenants apart from their own clients: ${names}`;
     const remedy = 'upgrade or stop these nodes';
     node.parts.logger.error(`${message}; ${remedy}`);
-    clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'tenants', message, remedy });
+    clear = healthOf(node).raise({ kind: 'at-risk', subject: 'tenants', message, remedy });
   };
   mirror.changes.add(look);
   node.rpc.listen(({ instance }) => (instance.service.name === resourceService.name ? look() : undefined));

@@ -8,11 +8,11 @@ import { tenantOf } from './stored-resource.js';
 import type { NodeReport } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
 import { needsAttention, resourceContract } from './operations.js';
-import { concernsOf, type HealthFinding } from '../../host/concerns.js';
-import { concernsWire, noticesWire } from '../../host/concerns-wire.js';
+import { healthOf, type HealthFinding } from '../../host/concerns.js';
+import { warningsWire, noticesWire } from '../../host/concerns-wire.js';
 import { lagsOf } from '../../host/lags.js';
 import { coreTag } from '../../host/node-version.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { ReportQuery } from './commands/show-commit.js';
 
 export interface ReportSources {
@@ -54,8 +54,8 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
  */
 async function withFindings(node: HostNode, report: NodeReport): Promise<NodeReport> {
   const lags = await lagsOf(node).list();
-  const [concerns, weakPoints] = [concernsOf(node).examine(), concernsOf(node).weakPoints()];
-  const notices = concernsOf(node).notices();
+  const [concerns, weakPoints] = [healthOf(node).examine(), healthOf(node).weakPoints()];
+  const notices = healthOf(node).notices();
   return {
     ...report,
     ...(concerns.length > 0 && { concerns }),
@@ -74,7 +74,7 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: 
   if (runner.revision < wanted && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
   const report: NodeReport = { node: node.name, state, revision: runner.revision, parts, resources };
-  const concerns = concernsOf(node).list();
+  const concerns = healthOf(node).list();
   return concerns.length === 0 ? report : { ...report, concerns };
 }
 
@@ -144,8 +144,8 @@ async function askConcerns({ rpc }: HostNode, name: string): Promise<Pick<NodeRe
   const options = { node: name, timeoutMs: answerMs };
   const hasNotices = nodesOf(rpc, noticesWire.service, noticesWire.name).includes(name);
   const [concerns, notices] = await Promise.all([
-    ask(rpc, concernsWire, undefined, options),
-    hasNotices ? ask(rpc, noticesWire, undefined, options) : [],
+    callWire(rpc, warningsWire, undefined, options),
+    hasNotices ? callWire(rpc, noticesWire, undefined, options) : [],
   ]);
   return { ...(concerns.length > 0 && { concerns }), ...(notices.length > 0 && { notices }) };
 }

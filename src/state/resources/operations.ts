@@ -3,9 +3,18 @@ import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { escapeControls } from '../../base/log-text.js';
 import { checkInteger, withoutUndefined } from '../../base/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
-import type { GuestWork, Work } from '../../host/commands/command.js';
+import type { GuestCommandRuntime, CommandRuntime } from '../../host/commands/command.js';
 import { isForOperator, listNames } from '../../host/concerns.js';
-import { anyText, flag, names, optional, repeated, required, toggle, whole } from '../../host/operations/inputs.js';
+import {
+  anyText,
+  flag,
+  names,
+  optional,
+  repeated,
+  required,
+  toggle,
+  nonNegativeInteger,
+} from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
@@ -174,7 +183,11 @@ export const operations = [
   defineOperation({
     ...change,
     summary: 'restore the resources of a revision',
-    input: fields({ filter, revision: optional('the one before the last change by default', whole), ...commitFlags }),
+    input: fields({
+      filter,
+      revision: optional('the one before the last change by default', nonNegativeInteger),
+      ...commitFlags,
+    }),
     wire: rollback,
     http: 'POST /api/resources/rollback',
     audit: ['filter'],
@@ -233,7 +246,7 @@ export const operations = [
     ...view,
     summary: 'show the revision of each node, and what is starting or has failed',
     input: fields({
-      revision: optional('waits for this revision, and lists only resources that are not ready', whole),
+      revision: optional('waits for this revision, and lists only resources that are not ready', nonNegativeInteger),
     }),
     wire: status,
     tenants: statusOfTenant,
@@ -310,18 +323,21 @@ function errorToFaults(error: unknown): readonly DocumentFault[] {
   return faults.slice(0, 100).map((fault) => ({ line: fault.line, column: fault.column, message: fault.message }));
 }
 
-async function readFiles(input: Files, { variable, terminal }: Work): Promise<readonly ResourceSource[]> {
-  const [{ readResourceFiles }, { findDoubts }] = await Promise.all([
+async function readFiles(input: Files, { variable, terminal }: CommandRuntime): Promise<readonly ResourceSource[]> {
+  const [{ readResourceFiles }, { findYamlWarnings }] = await Promise.all([
     import('./api/resource-files.js'),
     import('../../config/doubtful-texts.js'),
   ]);
   const sources = await readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
-  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
+  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
   return sources;
 }
 
 /** Warns before the commit about the rules that a changed product breaks. Only products can break other resources. */
-async function warnOfBreaks({ call: ask, terminal }: GuestWork, sources: readonly ResourceSource[]): Promise<void> {
+async function warnOfBreaks(
+  { call: ask, terminal }: GuestCommandRuntime,
+  sources: readonly ResourceSource[],
+): Promise<void> {
   if (!sources.some(({ text }) => /\bkind\W+product\b/i.test(text))) return;
   // Ignore a failure: `apply` runs into the same error, and reports it.
   const [result] = await Promise.allSettled([ask(diff, sources)]);
@@ -341,7 +357,7 @@ function toFilter({ resource, name }: Named): Filter {
 
 async function findIds(
   input: Files & { readonly resource: readonly string[] },
-  work: Work,
+  work: CommandRuntime,
 ): Promise<readonly string[]> {
   const { drafts, faults } = await readSources(await readFiles(input, work), () => '');
   if (faults.length > 0) throw refuseFaults(faults);
@@ -352,7 +368,7 @@ async function findIds(
 }
 
 function showResources(
-  { print }: Work,
+  { print }: CommandRuntime,
   found: readonly ResourceInfo[],
   input: Named & { readonly yaml: boolean },
 ): void {

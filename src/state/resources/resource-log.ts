@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { ResourceChange } from './api.js';
 import type { ResourceSet, StoredResource } from './stored-resource.js';
-import type { Grace } from '../../host/data-owners.js';
+import type { GracePeriod } from '../../host/data-owners.js';
 
 /** All registry keys of resources are below this path. See docs/decisions/0018-resources.md. */
 export const resourceRoot = '/resources';
@@ -19,7 +19,7 @@ export interface LogCommit {
   /** The resources that the commit creates or changes. */
   readonly resources: readonly StoredResource[];
   /** The grace periods that the commit begins or purges. */
-  readonly graces?: readonly Grace[];
+  readonly graces?: readonly GracePeriod[];
 }
 
 /** Refers to the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
@@ -75,7 +75,7 @@ export class ResourceLog {
   readonly revision: number;
   readonly resources: ResourceSet;
   /** Grace periods by resource id, oldest first. Some may have expired. */
-  readonly graces: ReadonlyMap<string, readonly Grace[]>;
+  readonly graces: ReadonlyMap<string, readonly GracePeriod[]>;
   readonly #named: readonly NamedCommit[];
 
   constructor(named: readonly NamedCommit[] = []) {
@@ -195,8 +195,8 @@ function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
   return { ...commit, changes, resources, graces, note: changes.length === 0 ? 'erased' : commit.note };
 }
 
-function sumGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly Grace[]> {
-  const byId = new Map<string, readonly Grace[]>();
+function sumGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly GracePeriod[]> {
+  const byId = new Map<string, readonly GracePeriod[]>();
   for (const grace of commits.flatMap(({ graces = [] }) => graces)) {
     const earlier = grace.limits === undefined ? [] : (byId.get(grace.id) ?? []);
     byId.set(grace.id, [...earlier.slice(0, gracesMax - 1), grace]);

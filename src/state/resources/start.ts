@@ -12,7 +12,7 @@ import { createSecretSearch } from './secret-search.js';
 import { kindOf } from './stored-resource.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { Resources } from './api.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { passwordsOf } from '../../host/node-passwords.js';
@@ -32,7 +32,7 @@ import { boolean, fields, list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { findYamlLimits } from '../../config/yaml-limits.js';
 import type { Field } from '../../config/field.js';
-import { byTag, findLacking } from '../../host/capabilities.js';
+import { byTag, findMissingCapability } from '../../host/capabilities.js';
 import { resourceMetrics } from './resource-metrics.js';
 import { refuseDeleted, warnOfData } from './tenants/deleted-tenants.js';
 import { NodeTenants } from './tenants/node-tenants.js';
@@ -80,7 +80,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     findFields,
     allKeepGraces: () =>
       !dataOwnersOf(node).isDiskLow() &&
-      findLacking(node.rpc.instances(resourceContract), byTag(gracesTag)).length === 0,
+      findMissingCapability(node.rpc.instances(resourceContract), byTag(gracesTag)).length === 0,
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
     dataKeys,
@@ -190,7 +190,7 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
  */
 function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerDeps, tenants: NodeTenants): void {
   const node = hostOf(sources.node);
-  concernsOf(node).addCheck(() => findFailures(sources), 'resource');
+  healthOf(node).addCheck(() => findFailures(sources), 'resource');
   const client = node.rpc.client(resourceContract);
   const tests = new ConnectionTests({
     ...checker,

@@ -1,4 +1,4 @@
-import { toOwnName, toOwnText } from '../../base/tenant-names.js';
+import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { withRealCommit } from '../../host/operations/audit-rule.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';
 import type {
@@ -67,14 +67,20 @@ function findOwnReport(
   tenant: string,
 ): NodeReport | undefined {
   const resources = toOwnRows(all, tenant).map((one) =>
-    one.reason === undefined ? one : Object.assign(one, { reason: toOwnText(tenant, one.reason) }),
+    one.reason === undefined ? one : Object.assign(one, { reason: stripTenantPrefixes(tenant, one.reason) }),
   );
   const has = (state: string): boolean => resources.some((one) => one.state === state && one.running !== true);
   const state = (['starting', 'failed'] as const).find(has) ?? 'ready';
   const concerns = ofAll
     .filter((concern) => concern.tenant === tenant)
     .map(({ kind, subject, message, remedy, sinceMs }) => {
-      return { kind, subject: toOwnText(tenant, subject), message: toOwnText(tenant, message), remedy, sinceMs };
+      return {
+        kind,
+        subject: stripTenantPrefixes(tenant, subject),
+        message: stripTenantPrefixes(tenant, message),
+        remedy,
+        sinceMs,
+      };
     });
   const report = { node, state, revision: 0, parts: [], resources } as const;
   if (concerns.length > 0) return { ...report, concerns };

@@ -1,7 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { FaultLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/fault-log.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { KeyChoice } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -65,7 +65,7 @@ export class KeyAgreement implements KeyChoice {
   readonly #seen = new BoundedMap<string, Seen>(membersMax);
   /** The id of each member's current key, as a number. Encrypted gossip delivers it even without a link. */
   readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
   #used: string | undefined;
@@ -83,7 +83,7 @@ export class KeyAgreement implements KeyChoice {
     const stored = host.storage?.state.table(secretsTable).get('used');
     this.#isUsedStored = stored !== undefined;
     this.#used = stored && bytesToText(stored);
-    this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
+    this.#faults = new WarningLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
     // Gossip the key id only if gossip is encrypted. Otherwise an eavesdropper could test guesses of the key against

@@ -3,7 +3,7 @@ import { errorText, withoutCode } from '../../base/errors.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { every } from '../../base/time/every.js';
 import { clockTable } from '../../host/clock-watch.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { joinTable } from '../../host/join-marks.js';
@@ -215,7 +215,7 @@ export class SecretConverter {
     const [message, usual] = obstacle;
     const remedy = usual === wait && this.#parts.keys.ids.length === 1 ? 'wait until this is gone on all nodes' : usual;
     const subject = `secrets of node ${this.#host.name}`;
-    this.#clearConcern = concernsOf(this.#host).raise({ check: 'secrets', kind: 'at-risk', subject, message, remedy });
+    this.#clearConcern = healthOf(this.#host).raise({ check: 'secrets', kind: 'at-risk', subject, message, remedy });
   }
 }
 

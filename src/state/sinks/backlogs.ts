@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { sleep } from '../../base/time/waiting.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { Registry } from '../registry/api.js';
 import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.js';
 import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.js';
@@ -17,7 +17,7 @@ export interface BacklogsDeps {
   readonly streams: BacklogStreams;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   /** Resolves when every other node has the latest changes of the list of sinks, or has lost its lease. */
   readonly announce: () => Promise<void>;
   /**

@@ -1,7 +1,7 @@
-import { copiesOptionOf } from '../../host/copies.js';
+import { replicationOptionOf } from '../../host/copies.js';
 import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
-import { copiesCapability } from '../../host/member-traits.js';
+import { replicationCapability } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
 import { noteMissingCopies } from './api/missing-option.js';
 
@@ -19,7 +19,7 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
   onJoined: async (host) => {
     noteMissingCopies(host);
-    if (copiesOptionOf(host) !== undefined) await host.use(sinks);
+    if (replicationOptionOf(host) !== undefined) await host.use(sinks);
     else if (host.storage !== undefined) startWithOthers(host);
   },
 });
@@ -31,7 +31,7 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
 function startWithOthers(host: FeatureHost): void {
   const { links } = host.clusterParts;
   const look = (): void => {
-    if (!links.links().some(({ peer }) => peer.role === 'peer' && peer.capabilities.has(copiesCapability))) return;
+    if (!links.links().some(({ peer }) => peer.role === 'peer' && peer.capabilities.has(replicationCapability))) return;
     unlisten();
     host.use(sinks).catch((error: unknown) => {
       host.environment.logger.error('acknowledged reports do not wait for the rules and bridges of this node', {

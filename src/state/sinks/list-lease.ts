@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { Listeners } from '../../base/listeners.js';
 import { nextOnGrid } from '../../base/time/grid.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { outageMs } from '../../host/readiness.js';
 import { sinkId } from './sink-entry.js';
@@ -128,7 +128,7 @@ export class ListLease {
     const nowMs = host.environment.clock.now();
     if (this.#state.kind === 'valid') this.#state = { kind: 'expired', sinceMs: nowMs };
     if (this.#state.kind === 'outage' || nowMs - this.#state.sinceMs < outageMs) return;
-    const clearConcern = concernsOf(host).raise({
+    const clearConcern = healthOf(host).raise({
       kind: 'stopped',
       subject: 'reports of devices',
       message:

@@ -37,7 +37,7 @@
  *   it. A tenant's rule and the bridge of a history get no backlog; see `Backlogs`.
  * - An event belongs to the operator or to a tenant. One message can match hundreds of a tenant's rules, so
  *   `TenantTurns` limits the work of each tenant in a turn of the event loop. Publishing, sending and receiving are
- *   each charged `keptDeliveryWeight` for a delivery. The operator's events are never throttled.
+ *   each charged `acknowledgedDeliveryWeight` for a delivery. The operator's events are never throttled.
  *
  * docs/internals/report.md follows a report from the socket to its acknowledgement, and lists the invariants.
  */
@@ -48,9 +48,9 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { onGrid } from '../../base/time/grid.js';
 import { sleep } from '../../base/time/waiting.js';
 import type { PublishOptions } from '../../cluster/bus/api.js';
-import { byTag, findLacking } from '../../host/capabilities.js';
-import { concernsOf } from '../../host/concerns.js';
-import { copiesOptionOf } from '../../host/copies.js';
+import { byTag, findMissingCapability } from '../../host/capabilities.js';
+import { healthOf } from '../../host/concerns.js';
+import { replicationOptionOf } from '../../host/copies.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { addReadinessCheck } from '../../host/readiness.js';
@@ -137,7 +137,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const { clock, logger, secrets } = host.environment;
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
-    const isReplicated = copiesOptionOf(host) !== undefined;
+    const isReplicated = replicationOptionOf(host) !== undefined;
     const eventIds = new EventIds(newSalt(), secrets);
     const list = new SinkList({ ...deps, changed: () => this.#onListChanged() });
     this.#host = host;
@@ -224,9 +224,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
       streams: streams.backlogs,
       clock,
       logger,
-      concerns: concernsOf(host),
+      concerns: healthOf(host),
       announce: () => this.#announce(),
-      isKnownToAll: () => findLacking(host.clusterParts.rpc.instances(sinksContract), byTag(backlogsTag)).length === 0,
+      isKnownToAll: () =>
+        findMissingCapability(host.clusterParts.rpc.instances(sinksContract), byTag(backlogsTag)).length === 0,
       deliver: (id, events) => this.#sender.sendBatch(id, events),
       explain: (id) => {
         const sink = this.#list.newest.get(id);
@@ -398,7 +399,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const list = this.#list;
     const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;
     if (concern === undefined) this.#clearAwaited?.();
-    this.#clearAwaited = concern && concernsOf(this.#host).raise(concern);
+    this.#clearAwaited = concern && healthOf(this.#host).raise(concern);
   }
 
   /**

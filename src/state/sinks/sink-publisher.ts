@@ -6,7 +6,7 @@ import type { Bypassed } from '../../cluster/bus/bypass.js';
 import { emptyReceipt } from '../../cluster/bus/delivery-plan.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
-import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { lingerMaxMsOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { KeepOptions, KeepOutcome, KeptOutput, TopicMemo } from './api.js';
@@ -217,7 +217,7 @@ export class SinkPublisher {
     if (sinks.length === 0) return noFanOut;
     const tenant = findBusTenant(draft.topic);
     const { clock } = this.#deps.host.environment;
-    if (tenant !== undefined) tenantTurnsOf(clock).count(tenant, sinks.length * keptDeliveryWeight);
+    if (tenant !== undefined) tenantTurnsOf(clock).count(tenant, sinks.length * acknowledgedDeliveryWeight);
     const deliveries = this.#createDeliveries(publication, draft, sinks);
     if (!deliveries.some(Boolean)) return noFanOut;
     const later = this.#joinBatch(publication);

@@ -6,7 +6,7 @@ import { isBadMessage } from '../../base/failures.js';
 import { findTenant } from '../../base/tenant-names.js';
 import { onGrid } from '../../base/time/grid.js';
 import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
 
 /** Called once when a delivery ends. Without an error, the sink has the event or has been removed. */
@@ -84,7 +84,7 @@ export interface SinkQueueDeps {
   readonly id: string;
   readonly explain: () => Silence;
   readonly clock: Clock;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly scheduling: SinkScheduling;
   /**
    * Starts an attempt to deliver the event. Returns false if none could start, as when no node runs the sink. Unless

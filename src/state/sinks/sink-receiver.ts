@@ -5,7 +5,7 @@ import type { Logger } from '../../base/logger.js';
 import { findBusTenant } from '../../base/tenant-names.js';
 import { endTurnWith } from '../../base/time/slices.js';
 import { endsInTime } from '../../base/time/waiting.js';
-import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { KeptEvent } from './api.js';
 import { leaveAll } from './backlogs.js';
@@ -123,7 +123,7 @@ export class SinkReceiver {
   #schedule(id: string, event: KeptEvent, onTurn?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
     const turn =
-      tenant === undefined ? resolved : tenantTurnsOf(this.#deps.clock).awaitTurn(tenant, keptDeliveryWeight);
+      tenant === undefined ? resolved : tenantTurnsOf(this.#deps.clock).awaitTurn(tenant, acknowledgedDeliveryWeight);
     return turn.then(() => {
       onTurn?.();
       return this.#runHandler(id, event, false);

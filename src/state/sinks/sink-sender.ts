@@ -1,11 +1,11 @@
 import { ClusterError } from '../../base/errors.js';
 import { findBusTenant, findTenant } from '../../base/tenant-names.js';
 import { tenantWaitingOf } from '../../cluster/access/tenant-waiting.js';
-import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { CallOptions } from '../../cluster/rpc/service-types.js';
-import { concernsOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { BacklogEvent, KeptEvent, ServedStreams, SinkAnswer } from './api.js';
 import { type Backlogs, leaveAll } from './backlogs.js';
@@ -119,7 +119,7 @@ export class SinkSender {
     const queue = new SinkQueue({
       id,
       clock: host.environment.clock,
-      concerns: concernsOf(host),
+      concerns: healthOf(host),
       scheduling: this.#createScheduling(sink),
       explain: () => explain(list.newest.get(id) ?? sink),
       send: (delivery, isFirst, answer) => this.#send(id, delivery, isFirst, answer),
@@ -175,7 +175,7 @@ export class SinkSender {
     // The tenant's time slice can be far off, so create the promises inside it. A promise that waited would reach V8's
     // old generation, and drag the objects of its attempt there.
     turns.run(tenant, () => {
-      turns.count(tenant, keptDeliveryWeight);
+      turns.count(tenant, acknowledgedDeliveryWeight);
       const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
       answerWith(onAnswer === undefined ? attempt : attempt.finally(onAnswer), answer);
     });

@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { headersBytesMax, headersMax } from '../../base/limits.js';
 import { checkInteger, checkObject, checkOptionNames, optionError } from '../../base/option-checks.js';
 import { isWellFormed, utf8Length } from '../../base/text.js';
-import { findTopicFault } from '../../base/topic.js';
+import { findTopicError } from '../../base/topic.js';
 import { recordNameBytesMax } from './machine/record-head.js';
 import type { AppendOptions } from './api.js';
 
@@ -27,7 +27,7 @@ export function checkAppendOptions(options: AppendOptions): void {
 
 function checkTopic(topic: unknown): void {
   if (typeof topic !== 'string') throw optionError('topic', 'give a string, such as /orders/new', topic);
-  const why = findTopicFault(topic);
+  const why = findTopicError(topic);
   if (why !== undefined) {
     throw new ClusterError('invalid-topic', `topic ${JSON.stringify(topic.slice(0, 120))}: ${why}`);
   }

@@ -1,4 +1,4 @@
-import { callLater } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/call-later.js';
 import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { placement } from '../placement/feature.js';
@@ -19,7 +19,7 @@ export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = def
   operations: () => import('./operations.js'),
   extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
   api: (host) =>
-    callLater(
+    createLazyMethods(
       async (): Promise<Streams> => (await host.use(streams)).streams,
       ['define', 'update', 'open', 'list', 'publishAt', 'remove'],
     ),

@@ -6,8 +6,8 @@ import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { Partition } from '../../base/partition.js';
-import { findLacking } from '../../host/capabilities.js';
-import type { Copies, CopiesOption } from '../../host/copies.js';
+import { findMissingCapability } from '../../host/capabilities.js';
+import type { ReplicationFactor, ReplicationOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 
 /** A stream definition with the internal fields that nodes store. */
@@ -37,7 +37,7 @@ export function partitionOf(definition: KeptDefinition): KeptPartition | undefin
 /** Another node with a data directory; see `DataNode`. */
 interface OtherNode {
   readonly name: string;
-  readonly copies: CopiesOption | undefined;
+  readonly copies: ReplicationOption | undefined;
   readonly isCurrent: boolean;
 }
 
@@ -46,7 +46,7 @@ interface Defaults {
   /** The definition of the existing stream, if any. */
   readonly known?: KeptDefinition | undefined;
   /** The default replication factor, from the node option `copies`. */
-  readonly usual: Copies | undefined;
+  readonly usual: ReplicationFactor | undefined;
 }
 
 /** Returns true if `copies` and `strict` come from the node option. */
@@ -66,7 +66,11 @@ export function resolveKeeping(given: KeptDefinition, { known, usual }: Defaults
   return usual === undefined ? rest : inherit(rest, usual);
 }
 
-function completeOwn(given: StreamDefinition, known: StreamDefinition, usual: Copies | undefined): StreamDefinition {
+function completeOwn(
+  given: StreamDefinition,
+  known: StreamDefinition,
+  usual: ReplicationFactor | undefined,
+): StreamDefinition {
   const strict = given.strict ?? (known.strict === true && given.copies !== 1);
   const copies = given.copies ?? largest(known.copies, usual, strict ? 2 : 1);
   if (strict) return { copies, strict };
@@ -80,12 +84,12 @@ function checkSync(definition: KeptDefinition): KeptDefinition {
   throw optionError('sync', "give 'always' for a strict stream", sync);
 }
 
-function largest(...values: readonly (1 | Copies | undefined)[]): 1 | Copies {
+function largest(...values: readonly (1 | ReplicationFactor | undefined)[]): 1 | ReplicationFactor {
   return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
 }
 
 /** Returns the definition as a strict stream with the replication factor of the node option. */
-export function inherit(definition: StreamDefinition, copies: Copies): KeptDefinition {
+export function inherit(definition: StreamDefinition, copies: ReplicationFactor): KeptDefinition {
   return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
 }
 
@@ -93,7 +97,7 @@ export function inherit(definition: StreamDefinition, copies: Copies): KeptDefin
  * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would issue no
  * receipts until then.
  */
-export function inheritCopiesOnly(definition: StreamDefinition, copies: Copies): KeptDefinition {
+export function inheritCopiesOnly(definition: StreamDefinition, copies: ReplicationFactor): KeptDefinition {
   return { ...withoutKeeping(definition), copies, inherited: true };
 }
 
@@ -103,7 +107,7 @@ export function awaitsStrict(definition: KeptDefinition): boolean {
 }
 
 /** Returns true if a stream has no explicit replication settings, and weaker ones than the node option gives. */
-export function isBelow(definition: KeptDefinition, usual: Copies): boolean {
+export function isBelow(definition: KeptDefinition, usual: ReplicationFactor): boolean {
   if (awaitsStrict(definition)) return true;
   return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
 }
@@ -146,7 +150,7 @@ export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullab
 }
 
 /** Returns the smallest replication factor of these nodes, or `undefined` if one of them does not replicate. */
-export function findCommonCopies(options: readonly (CopiesOption | undefined)[]): Copies | undefined {
+export function findCommonCopies(options: readonly (ReplicationOption | undefined)[]): ReplicationFactor | undefined {
   if (options.length === 0 || options.includes(undefined) || options.includes(1)) return undefined;
   return options.includes(2) ? 2 : 3;
 }
@@ -158,14 +162,14 @@ export function findCommonCopies(options: readonly (CopiesOption | undefined)[])
 export function findUsualCopies(
   own: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],
-): Copies | undefined {
-  if (findLacking(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
+): ReplicationFactor | undefined {
+  if (findMissingCapability(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
   return findCommonCopies((own === undefined ? others : [own]).map(({ copies }) => copies));
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
 export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
-  const [old] = findLacking(nodes, ({ isCurrent }) => isCurrent);
+  const [old] = findMissingCapability(nodes, ({ isCurrent }) => isCurrent);
   if (old === undefined) return;
   const text = `copies and strict of stream ${stream} cannot change while node ${old} has an earlier release: update it`;
   throw new ClusterError('incompatible', text);

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { createSerializer } from '../../base/time/serializer.js';
-import type { Copies } from '../../host/copies.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
@@ -303,7 +303,7 @@ export class LocalStreams implements StreamHost {
    * Raises a stream that this node leads to the replication factor of the node option. A large stream becomes strict
    * only in a later call, once a follower has caught up. Resolves with false if nothing has changed.
    */
-  raiseReplicationFactor(name: string, usual: Copies): Promise<boolean> {
+  raiseReplicationFactor(name: string, usual: ReplicationFactor): Promise<boolean> {
     return this.#inTurn(async () => {
       const leader = this.#streams.get(name)?.leader;
       if (leader === undefined || !isBelow(leader.definition, usual)) return false;

@@ -18,7 +18,7 @@ import {
 } from '../../config/kinds.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import {
-  aboveZero,
+  positiveInteger,
   anyText,
   findStartTime,
   flag,
@@ -27,9 +27,9 @@ import {
   required,
   unchecked,
   uncheckedFields,
-  whole,
+  nonNegativeInteger,
 } from '../../host/operations/inputs.js';
-import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import { isFileStream, refuseFileStream, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.js';
@@ -63,8 +63,8 @@ const definitionFlags = fields({
   ),
   ageMs: flag('--max-age <TIME>', 'delete events older than this, such as 30d', duration({ bare: 's' })),
   bytes: flag('--max-bytes <SIZE>', 'delete the oldest events beyond this size, such as 1GB', size()),
-  events: flag('--max-events <N>', 'delete the oldest events beyond this number', aboveZero),
-  eventsPerTopic: flag('--max-per-topic <N>', 'keep only the newest events of each topic', aboveZero),
+  events: flag('--max-events <N>', 'delete the oldest events beyond this number', positiveInteger),
+  eventsPerTopic: flag('--max-per-topic <N>', 'keep only the newest events of each topic', positiveInteger),
   untilAcknowledged: flag('--until-acknowledged', 'delete what every consumer has acknowledged', boolean()),
   whenFull: flag('--when-full <POLICY>', 'drop-oldest or refuse', unchecked<'drop-oldest' | 'refuse'>(anyText)),
   sync: flag(
@@ -72,10 +72,14 @@ const definitionFlags = fields({
     'always, interval or never: what a receipt survives',
     unchecked<'always' | 'interval' | 'never'>(anyText),
   ),
-  copies: flag('--copies <N>', '2 or 3 nodes have each record, and one takes over', unchecked<1 | 2 | 3>(aboveZero)),
+  copies: flag(
+    '--copies <N>',
+    '2 or 3 nodes have each record, and one takes over',
+    unchecked<1 | 2 | 3>(positiveInteger),
+  ),
   strict: flag('--strict', 'two replicas or more, and never two leaders; needs a registry', boolean()),
-  partitions: flag('--partitions <N>', 'split the stream by key; the number cannot change', aboveZero),
-  keyLevels: flag('--key-levels <N>', 'the first levels of a topic that choose its partition', aboveZero),
+  partitions: flag('--partitions <N>', 'split the stream by key; the number cannot change', positiveInteger),
+  keyLevels: flag('--key-levels <N>', 'the first levels of a topic that choose its partition', positiveInteger),
 });
 
 /** The CLI and HTTP operations on streams and their consumers. */
@@ -105,9 +109,9 @@ export const operations = [
       stream,
       from: optional(
         `${starts}; the oldest by default`,
-        either([converted(whole, (sequence) => ({ sequence })), start]),
+        either([converted(nonNegativeInteger, (sequence) => ({ sequence })), start]),
       ),
-      partition: optional('only this partition, from 0', whole),
+      partition: optional('only this partition, from 0', nonNegativeInteger),
       last: optional('the newest records', boolean()),
       limit,
     }),
@@ -139,8 +143,8 @@ export const operations = [
     flags: fields({
       from: flag('--from <START>', starts, having(start, { defaultValue: 'start' })),
       topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
-      partition: flag('--partition <N>', 'only this partition, from 0', whole),
-      countMax: flag('--count <N>', 'stop after N events', aboveZero),
+      partition: flag('--partition <N>', 'only this partition, from 0', nonNegativeInteger),
+      countMax: flag('--count <N>', 'stop after N events', positiveInteger),
       untilNow: flag('--until-now', 'stop after the last stored event', boolean()),
     }),
     run: async (work, { countMax, ...query }) => {
@@ -186,7 +190,7 @@ export const operations = [
       id,
       key: optional('events with the same key go to one partition, and are handled in order'),
       headers: optional('strings that are stored with the event', map(anyText, { max: headersMax })),
-      expect: optional('fails with conflict if the topic has a record after this sequence', whole),
+      expect: optional('fails with conflict if the topic has a record after this sequence', nonNegativeInteger),
     }),
     namedRight: ['append', 'stream'],
     wire: access.append,
@@ -292,7 +296,7 @@ function checkNoFile<Input>(input: Input): Input {
   return input;
 }
 
-function checkAppend({ headers, ...input }: AppendRequest, caller: RightHolder): AppendRequest {
+function checkAppend({ headers, ...input }: AppendRequest, caller: PermissionHolder): AppendRequest {
   if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
   return { ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }

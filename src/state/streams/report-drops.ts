@@ -1,9 +1,9 @@
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import { logName } from './definition.js';
 
 /** Raises a warning when files of an unreplicated stream were deleted. */
-export function reportMissingFiles(log: Log, stream: string, concerns: Concerns): void {
+export function reportMissingFiles(log: Log, stream: string, concerns: NodeHealth): void {
   log.listenMissing?.(() => {
     concerns.raise({
       kind: 'lost',
@@ -15,7 +15,7 @@ export function reportMissingFiles(log: Log, stream: string, concerns: Concerns)
 }
 
 /** Wraps the logs of streams, so that they raise a warning when a full disk makes them delete records. */
-export function reportDrops(logs: Logs, concerns: Concerns): Logs {
+export function reportDrops(logs: Logs, concerns: NodeHealth): Logs {
   const report = (log: string, next: number): void => {
     concerns.raise({
       kind: 'lost',

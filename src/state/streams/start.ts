@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.js';
-import { byHello, findLacking } from '../../host/capabilities.js';
-import { concernsOf } from '../../host/concerns.js';
-import { copiesOf, copiesOptionOf } from '../../host/copies.js';
+import { byHello, findMissingCapability } from '../../host/capabilities.js';
+import { healthOf } from '../../host/concerns.js';
+import { replicationFactorOf, replicationOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { lagsOf } from '../../host/lags.js';
 import { findStoringMembers, partitionsCapability } from '../../host/member-traits.js';
@@ -88,9 +88,9 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       ? undefined
       : await startCopies({
           ...shared,
-          concerns: concernsOf(host),
+          concerns: healthOf(host),
           degraded: degradedNodesOf(host),
-          replicationOption: copiesOptionOf(host),
+          replicationOption: replicationOptionOf(host),
           zoneOf: host.clusterParts.zoneOf,
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
@@ -121,7 +121,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
 
 function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['storage']>, owners: StreamOwners): Logs {
   state.usesReserve = owners.usesReserve;
-  return owners.wrap(reportDrops(logs, concernsOf(host)));
+  return owners.wrap(reportDrops(logs, healthOf(host)));
 }
 
 /**
@@ -132,7 +132,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
   const { name: self, environment, storage, stopRequested } = host;
   const { clock, logger, secrets } = environment;
   const sinks = durablePublisherOf(host);
-  if (sinks === undefined || storage === undefined || copiesOf(host) === undefined) return undefined;
+  if (sinks === undefined || storage === undefined || replicationFactorOf(host) === undefined) return undefined;
   const life = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
   const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });
@@ -144,7 +144,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
 }
 
 function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
-  return findLacking(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
+  return findMissingCapability(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
 }
 
 interface StreamParts {
@@ -165,7 +165,7 @@ function createStreams(
   const { bus, rpc, links, contexts } = clusterParts;
   const { clock, logger, metrics } = environment;
   const { edge, hold } = extension;
-  const usualCopies = () => findUsualCopies(storage && { copies: copiesOf(host) }, directory.dataNodes());
+  const usualCopies = () => findUsualCopies(storage && { copies: replicationFactorOf(host) }, directory.dataNodes());
   const shared = {
     self,
     edge,
@@ -174,7 +174,7 @@ function createStreams(
     clock,
     logger,
     bus,
-    concerns: concernsOf(host),
+    concerns: healthOf(host),
     usualCopies,
     owners,
     sinks: durablePublisherOf(host),

@@ -3,9 +3,9 @@ import type { Logger } from '../../base/logger.js';
 import type { HeapReading } from '../../cluster/access/heap-guard.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { AloneTurns } from './consumers/alone-turns.js';
-import type { Copies } from '../../host/copies.js';
+import type { ReplicationFactor } from '../../host/copies.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
@@ -48,9 +48,9 @@ export interface LocalStreamsParts {
   readonly metrics: Metrics;
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   /** Returns the replication factor of a stream whose definition has none. */
-  readonly usualCopies?: () => Copies | undefined;
+  readonly usualCopies?: () => ReplicationFactor | undefined;
   /** The durable publisher. Set only with replication. */
   readonly sinks?: Sinks | undefined;
   /** Measures the heap. Without it, the number of streams has no limit. */
@@ -70,7 +70,7 @@ export interface NodeStreamParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly decoder: ValueDecoder;
   readonly turns: AloneTurns;
   /** The heap size at which the process runs out of memory. */

@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/ids.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { partitionName, partitionsMax } from '../../base/partition.js';
-import type { CopiesOption } from '../../host/copies.js';
+import type { ReplicationOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
@@ -33,7 +33,7 @@ export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean
 /** The announcement of a node that can hold replicas. */
 export interface DataOffer {
   /** The node's replication option (`copies`). */
-  readonly copies: CopiesOption | undefined;
+  readonly copies: ReplicationOption | undefined;
   /** True if the node is about to stop, and accepts no new replicas. */
   readonly isLeaving: boolean;
 }

@@ -5,7 +5,7 @@ import { LimitedLog } from '../../base/limited-log.js';
 import type { Logger } from '../../base/logger.js';
 import { findTopicPartition } from '../../base/partition.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
-import type { Concerns } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
 import { FastPathGate } from '../../io/codec/fast-path-gate.js';
 import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
@@ -24,7 +24,7 @@ export interface RecorderParts {
   readonly edge: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly counts: StreamCounts;
   readonly sinks?: Sinks | undefined;
 }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { HeldWorks } from '../../../src/base/time/held-works.js';
+import { OrderedTaskQueue } from '../../../src/base/time/held-works.js';
 import { payloadBytesMax } from '../../../src/base/limits.js';
 import { type Sliced, SliceQueue } from '../../../src/base/time/slices.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 function open(): {
   sim: Simulator;
-  held: HeldWorks;
+  held: OrderedTaskQueue;
   done: string[];
   work: (name: string, pauses: number) => Sliced<void>;
 } {
@@ -16,7 +16,7 @@ function open(): {
     for (let left = pauses; left > 0; left -= 1) yield;
     done.push(name);
   }
-  return { sim, held: new HeldWorks(new SliceQueue(sim)), done, work };
+  return { sim, held: new OrderedTaskQueue(new SliceQueue(sim)), done, work };
 }
 
 describe('the held frames of a lane', () => {

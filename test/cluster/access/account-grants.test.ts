@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { noRights } from '../../../src/cluster/access/account-access.js';
-import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
+import { noPermissions } from '../../../src/cluster/access/account-access.js';
+import { permissionsToGrants } from '../../../src/cluster/access/account-grants.js';
 import { matchesSegments, parsePattern } from '../../../src/base/topic.js';
 import { levelsCover, levelsOverlap } from '../../../src/io/mqtt/machine/topic-filter.js';
 
 const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
   fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength: 3 });
-const grantsOf = (subscribe: readonly string[]) => rightsToGrants({ ...noRights, subscribe }, () => ({}));
+const grantsOf = (subscribe: readonly string[]) => permissionsToGrants({ ...noPermissions, subscribe }, () => ({}));
 
 describe('a permission with alternatives', () => {
   it('grants the same as its expanded patterns', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { GuessLimit, type LoginTry, type RefusedLogin } from '../../../src/cluster/access/guess-limit.js';
+import { GuessLimit, type LoginAttempt, type RefusedLogin } from '../../../src/cluster/access/guess-limit.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
@@ -10,7 +10,7 @@ function create() {
   const limit = new GuessLimit({ clock, random: clock.random, logger: silentLogger, metrics: noMetrics });
   const audit: RefusedLogin[] = [];
   limit.listen((refused) => audit.push(refused));
-  const logIn = (secret: string, more: Partial<LoginTry> = {}): 'in' | 'wrong' | 'held' => {
+  const logIn = (secret: string, more: Partial<LoginAttempt> = {}): 'in' | 'wrong' | 'held' => {
     const login = {
       way: 'mqtt',
       remote: '10.0.0.1:1',
@@ -23,7 +23,7 @@ function create() {
     return secret === 'right' ? 'in' : 'wrong';
   };
   /** Returns how many of the guesses were checked. */
-  const guess = (count: number, more: (index: number) => Partial<LoginTry> = () => ({})): number =>
+  const guess = (count: number, more: (index: number) => Partial<LoginAttempt> = () => ({})): number =>
     Array.from({ length: count }, (_, index) => logIn(`guess ${index}`, more(index))).filter((one) => one === 'wrong')
       .length;
   return { clock, limit, audit, logIn, guess };
@@ -32,7 +32,7 @@ function create() {
 describe('the limit on failed logins', () => {
   it('checks 20 guesses per minute, regardless of client id, port, spelling and protocol, and audits them', async () => {
     const { clock, audit, logIn, guess } = create();
-    const vary = (index: number): Partial<LoginTry> => ({
+    const vary = (index: number): Partial<LoginAttempt> => ({
       client: `c${index}`,
       remote: `[2001:db8::${index}]:${index}`,
       ...(index % 2 === 1 && { way: 'devices', account: 'Fleet ' }),
@@ -104,7 +104,7 @@ describe('the limit on failed logins', () => {
   });
 
   describe('when the client id may identify the owner of the secret', () => {
-    const anyUser = (index: number): Partial<LoginTry> => ({
+    const anyUser = (index: number): Partial<LoginAttempt> => ({
       account: `id|${index}`,
       client: 'l1',
       isClientName: true,

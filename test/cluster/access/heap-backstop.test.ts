@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { AccountAccess, noRights } from '../../../src/cluster/access/account-access.js';
+import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.js';
 import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import { LiveAccess } from '../../../src/cluster/access/live-access.js';
 import type { Payer } from '../../../src/cluster/access/machine/quotas.js';
@@ -110,7 +110,7 @@ describe('the backstop of the heap guard', () => {
 
   it('closes an RSocket client with its reason', async () => {
     const node = new Node();
-    const access = new LiveAccess(new AccountAccess(new Map([['ann', { rights: { ...noRights, call: ['*'] } }]])));
+    const access = new LiveAccess(new AccountAccess(new Map([['ann', { rights: { ...noPermissions, call: ['*'] } }]])));
     new LinkAccounts(access, node.usage).connect('ann', (why = '') => void node.closed.push(why));
     assert.match(Object.keys(await node.collect(50, 91)).join(), /near its heap limit/);
   });

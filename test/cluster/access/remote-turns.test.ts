@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { generate } from 'mqtt-packet';
 import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
-import { keptDeliveryWeight, remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import {
+  acknowledgedDeliveryWeight,
+  remoteDeliveriesMax,
+  tenantTurnsOf,
+} from '../../../src/cluster/bus/tenant-turns.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { Budget } from '../../../src/expression/budget.js';
@@ -194,7 +198,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
     turns.count('acme', 0);
     await site.plant.pass(3000);
     assert.deepEqual(out, ['0']);
-    assert.ok(weight < 2 * ruleCount * keptDeliveryWeight, `${weight} deliveries`);
+    assert.ok(weight < 2 * ruleCount * acknowledgedDeliveryWeight, `${weight} deliveries`);
   });
 
   it('throttles the events that its tenant publishes over HTTP, but not its admin requests', async () => {

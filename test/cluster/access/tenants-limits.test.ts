@@ -5,7 +5,7 @@ import { readField } from '../../../src/base/errors.js';
 import { toLoginName } from '../../../src/base/tenant-names.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { Plant } from '../../state/resources/plant.js';
@@ -366,7 +366,7 @@ describe('tenants in a cluster', () => {
   it('cannot be added while a node runs an earlier release, and such a node raises a warning', async () => {
     const { plant, node } = await TenantSite.start({}, ['b']);
     const isConcern = (): boolean =>
-      concernsOf(node)
+      healthOf(node)
         .list()
         .some(({ subject }) => subject === 'tenants');
     // The service as earlier releases offer it: without tags.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
-import { noRights } from '../../../src/cluster/access/account-access.js';
+import { permissionsToGrants } from '../../../src/cluster/access/account-grants.js';
+import { noPermissions } from '../../../src/cluster/access/account-access.js';
 import { PlainPattern } from '../../../src/base/topic.js';
 import { findHint } from '../../../src/features/rules/check/rule-hints.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
@@ -36,7 +36,7 @@ function countSplits(work: () => void): number {
 describe('patterns with many alternatives', () => {
   it('are not expanded for permissions, stream readers and hints', () => {
     const splits = countSplits(() => {
-      const grants = rightsToGrants({ ...noRights, subscribe: [...wide(2), '/mqtt/a,b/c,d/**'] }, () => ({}));
+      const grants = permissionsToGrants({ ...noPermissions, subscribe: [...wide(2), '/mqtt/a,b/c,d/**'] }, () => ({}));
       assert.deepEqual([grants.subscribe?.(topic), grants.subscribe?.(topic.replace('a', 'e'))], [true, false]);
       const isGranted = (group: string | undefined) => (filter: string) =>
         grants['mqtt-subscribe']?.({ filter, group });

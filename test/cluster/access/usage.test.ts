@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { LiveAccess } from '../../../src/cluster/access/live-access.js';
-import { AccountAccess, noRights } from '../../../src/cluster/access/account-access.js';
+import { AccountAccess, noPermissions } from '../../../src/cluster/access/account-access.js';
 import { mergeQuotas } from '../../../src/cluster/access/quota-fields.js';
-import type { Held, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
+import type { HeldKind, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -15,7 +15,7 @@ describe('the usage of a node', () => {
     const usage = new Usage({ clock, readHeap: () => reading });
     usage.open(payer('large')).add('filters', 1, 200);
     usage.open(payer('small')).add('filters', 1, 30);
-    const refusedAt = async (liveBytes: number, kind: Held = 'filters', isOld = false): Promise<string[]> => {
+    const refusedAt = async (liveBytes: number, kind: HeldKind = 'filters', isOld = false): Promise<string[]> => {
       reading = { ...reading, liveBytes, isOld };
       await clock.runAsync(100);
       return ['large', 'small', 'new'].filter((owner) => usage.findRefusal(payer(owner), kind)?.limit === 'heap');
@@ -167,7 +167,7 @@ describe('the quotas of an account', () => {
 
   it('apply after a change, which preserves its stored sessions', () => {
     const toAccess = (quotas: Quotas): AccountAccess =>
-      new AccountAccess(new Map([['ann', { key: new Uint8Array(32), rights: { ...noRights, quotas } }]]));
+      new AccountAccess(new Map([['ann', { key: new Uint8Array(32), rights: { ...noPermissions, quotas } }]]));
     const access = new LiveAccess(toAccess({ filtersMax: 1 }));
     const kept: boolean[] = [];
     access.principalOf('ann').revoked.listen(({ keepsSessions }) => void kept.push(keepsSessions));

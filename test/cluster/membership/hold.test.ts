@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after } from '../../../src/base/clock.js';
 import { SwimMembership } from '../../../src/cluster/membership/swim-membership.js';
-import type { MemberLife } from '../../../src/cluster/membership/machine/catalogue.js';
+import type { MemberGeneration } from '../../../src/cluster/membership/machine/catalogue.js';
 import type { SwimMessage } from '../../../src/cluster/membership/machine/messages.js';
 import { PacketWriter } from '../../../src/cluster/membership/machine/packet.js';
 import type { DatagramSocket } from '../../../src/io/transport/datagrams.js';
@@ -183,7 +183,7 @@ describe('a SWIM cluster stays stable', () => {
 class Liar {
   readonly #socket: DatagramSocket;
   readonly #writer = new PacketWriter('scalebus', 1400);
-  readonly #life: MemberLife;
+  readonly #life: MemberGeneration;
   #stopped = false;
 
   private constructor(socket: DatagramSocket) {

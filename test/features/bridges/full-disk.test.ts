@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/testing/sim-disk.js';
 import { runRuleText } from '../rules/cluster-rules.js';
 import { BridgeLab } from './bridge-lab.js';
@@ -8,7 +8,7 @@ describe('a bridge on a full disk', function () {
   this.timeout(120_000);
 
   function concerns(lab: BridgeLab): string[] {
-    return concernsOf(lab.node)
+    return healthOf(lab.node)
       .list()
       .flatMap(({ kind, subject }) => (subject.startsWith('bridge up') ? kind : []));
   }

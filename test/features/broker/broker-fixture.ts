@@ -8,7 +8,7 @@ import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { Concerns } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/concerns.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SinglePlacement } from '../../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
@@ -81,7 +81,7 @@ export class BrokerFixture {
       limits: read(brokerLimits, { sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
       counters,
-      concerns: new Concerns(simulator),
+      concerns: new NodeHealth(simulator),
       otherNodes: { hasMissingSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
       ...(readHeap && {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { BrokerSessions } from '../../../src/features/broker/broker-sessions.js';
 import { RetainedSender } from '../../../src/features/broker/retained-sender.js';
-import { StrangerLimit } from '../../../src/io/transport/stranger-limit.js';
+import { UnauthenticatedLimit } from '../../../src/io/transport/stranger-limit.js';
 import { collectGarbage } from '../../collect-garbage.js';
 import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 
@@ -30,7 +30,7 @@ async function isKept<Owner extends object>(
 
 describe('a connected client of a broker', () => {
   it('does not retain its entry in the limit for unauthenticated connections', async () => {
-    assert.equal(await isKept(StrangerLimit.prototype, 'enter', 'result'), false);
+    assert.equal(await isKept(UnauthenticatedLimit.prototype, 'enter', 'result'), false);
   });
 
   it('does not retain the objects that were needed to open its session', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 
 describe('a broker with replication that admits no client yet', () => {
@@ -8,7 +8,7 @@ describe('a broker with replication that admits no client yet', () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const brokers = new SimBrokers(1, names, {}, withCopies(names));
     const readRemedy = (): string => {
-      const concerns = concernsOf(brokers.cluster.node('a')).list();
+      const concerns = healthOf(brokers.cluster.node('a')).list();
       return concerns.find(({ subject }) => subject === 'MQTT broker')?.remedy ?? '';
     };
     await brokers.open(['a']);

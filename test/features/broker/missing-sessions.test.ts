@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
 
@@ -40,7 +40,7 @@ async function assertWithheld(brokers: SimBrokers, node: string): Promise<void> 
 }
 
 function concernKinds({ cluster }: SimBrokers): string[] {
-  const concerns = cluster.running.flatMap((node) => concernsOf(cluster.node(node)).list());
+  const concerns = cluster.running.flatMap((node) => healthOf(cluster.node(node)).list());
   return concerns.filter(({ subject }) => subject === 'MQTT sessions').map(({ kind }) => kind);
 }
 
@@ -192,7 +192,7 @@ describe('a broker with missing stored sessions', function missing() {
     await cluster.pass(11_000);
     await connectAll(brokers, 'a', clients);
     assert.ok(clients.every(({ state }) => state === 'connected'));
-    const concerns = concernsOf(cluster.node('a'))
+    const concerns = healthOf(cluster.node('a'))
       .list()
       .filter(({ subject }) => subject.startsWith('MQTT'));
     assert.match(

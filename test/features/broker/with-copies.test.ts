@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
 
@@ -77,7 +77,7 @@ describe('MQTT brokers with replication', function copies() {
     const brokers = new SimBrokers(1, nodes, {}, options);
     await brokers.open(['a']);
     const subjects = (): string[] =>
-      concernsOf(brokers.cluster.node('a'))
+      healthOf(brokers.cluster.node('a'))
         .list()
         .map(({ subject }) => subject);
     assert.ok(subjects().includes('MQTT broker'));

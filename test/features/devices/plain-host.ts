@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { HistoryNotes } from '../../../src/features/devices/api/history-notes.js';
-import { Concerns } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/concerns.js';
 import { DataKeys } from '../../../src/host/data-keys.js';
 import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
@@ -27,7 +27,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
           secrets: new NodeSecrets(),
           cipher: new NodeCipher(),
           logger: silentLogger,
-          concerns: new Concerns(clock),
+          concerns: new NodeHealth(clock),
         },
         [],
       ),

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { SeededRandom } from '../../../src/base/random.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
-import { Concerns } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/concerns.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -28,7 +28,7 @@ async function findPauses(lifeMsOf: (connection: number) => number): Promise<rea
     random: new SeededRandom(1),
     metrics: noMetrics,
     logger: silentLogger,
-    concerns: new Concerns(clock),
+    concerns: new NodeHealth(clock),
   };
   const agent = new EdgeAgent(parts as EdgeAgentParts);
   agent.start();

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { EdgePair } from './edge-pair.js';
 
 const sources = [{ edge: '*', stream: 'kept' }];
@@ -15,7 +15,7 @@ describe('a hub that receives a record too heavy for its heap', () => {
     const values = (await pair.values('hub', 'all')).map((value) => (typeof value === 'string' ? value : 'a list'));
     assert.deepEqual(values, ['first', 'gap: not-recorded', 'last']);
     assert.equal((await pair.info('edge', 'kept')).upstream?.[0]?.waiting, 0);
-    const lost = concernsOf(pair.cluster.node('hub'))
+    const lost = healthOf(pair.cluster.node('hub'))
       .list()
       .filter(({ kind }) => kind === 'lost');
     assert.match(JSON.stringify(lost), /records of edge edge1 in stream all.*\/hall\/x.*bytes of memory/);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { streamContract } from '../../../src/state/streams/stream-contract.js';
 import { EdgePair } from './edge-pair.js';
@@ -7,7 +7,7 @@ import { EdgePair } from './edge-pair.js';
 const collectAll = { sources: [{ edge: '*', stream: 'readings' }] };
 
 function stoppedAt(pair: EdgePair, node: string): readonly string[] {
-  const concerns = concernsOf(pair.cluster.node(node)).list();
+  const concerns = healthOf(pair.cluster.node(node)).list();
   return concerns.flatMap(({ kind, subject }) => (kind === 'stopped' ? [subject] : []));
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
-import { deflate, deflateAtOnce } from '../../../src/io/nodejs/deflate.js';
+import { deflate, deflateSync } from '../../../src/io/nodejs/deflate.js';
 import type { ChannelMessage } from '../../../src/features/edge/edge-contract.js';
 import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.js';
 import { storeParts } from '../../../src/features/edge/store-parts.js';
@@ -134,7 +134,7 @@ describe('the chunks that a hub receives', () => {
 
   it('are decompressed up to a size limit', async () => {
     const bytes = new Uint8Array(100_000);
-    for (const compressor of [deflate, deflateAtOnce]) {
+    for (const compressor of [deflate, deflateSync]) {
       const packed = await compressor.pack(bytes);
       assert.ok(packed.length < 1000);
       assert.deepEqual(new Uint8Array(await compressor.unpack(packed, 100_000)), bytes);

@@ -6,7 +6,7 @@ import type { FileInfo, Files } from '../../../src/features/files/api.js';
 import { filesRef } from '../../../src/features/files/files-ref.js';
 import { partBytes, wires } from '../../../src/features/files/wires.js';
 import { hostOf } from '../../../src/host/host-of.js';
-import { ask } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/ask-nodes.js';
 import type { NodeOptions } from '../../../src/index.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.js';
@@ -320,19 +320,19 @@ describe('the file store', () => {
   it('applies a duplicate call once, and rejects a gap and the upload id of another file', async () => {
     await startOne();
     const { rpc } = sim.node('a');
-    const { upload } = await sim.settle(ask(rpc, wires.begin, { name: 'one' }, {}));
+    const { upload } = await sim.settle(callWire(rpc, wires.begin, { name: 'one' }, {}));
     const write = (offset: number, name = 'one'): Promise<unknown> =>
       sim.settle(
-        ask(rpc, wires.write, { name, upload, offset, bytes: bytes.subarray(offset, offset + partBytes) }, {}),
+        callWire(rpc, wires.write, { name, upload, offset, bytes: bytes.subarray(offset, offset + partBytes) }, {}),
       );
     await assert.rejects(write(partBytes), { code: 'conflict' });
     await assert.rejects(write(0, 'two'), { code: 'not-found' });
     for (const offset of [0, 0, partBytes, 0]) await write(offset);
     const end = { name: 'one', upload, size: 2 * partBytes };
-    const finish = (): Promise<FileInfo> => ask(rpc, wires.finish, end, {});
+    const finish = (): Promise<FileInfo> => callWire(rpc, wires.finish, end, {});
     const [first, second] = await sim.settle(Promise.all([finish(), finish()]));
     assert.deepEqual([second, await sim.settle(finish())], [first, first]);
-    await sim.settle(ask(rpc, wires.abort, { name: 'one', upload }, {}));
+    await sim.settle(callWire(rpc, wires.abort, { name: 'one', upload }, {}));
     assert.equal(await hashAt('a', 'one'), hashOf(bytes.subarray(0, end.size)));
   });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { keepTrying } from '../../../src/features/history/keep-trying.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 async function startNode(options: { readonly history?: true } = {}) {
@@ -10,7 +10,7 @@ async function startNode(options: { readonly history?: true } = {}) {
   const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
   const cluster = new SimCluster(1, ['a']);
   const node = await cluster.settle(cluster.start('a', { data: 'data', logger, ...options }));
-  const listConcerns = (): string[] => Array.from(concernsOf(node).list(), ({ message }) => message);
+  const listConcerns = (): string[] => Array.from(healthOf(node).list(), ({ message }) => message);
   return { cluster, node, errors, listConcerns };
 }
 

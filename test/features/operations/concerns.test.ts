@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { operate } from '../../../src/features/operations/operations-contract.js';
-import { type Concern, concernsOf } from '../../../src/host/concerns.js';
+import { type Concern, healthOf } from '../../../src/host/concerns.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -14,7 +14,7 @@ describe('a warning of a node', () => {
       Promise.all([cluster.start('n1', { data: 'data', registry: { voters: ['n1:7700'] } }), cluster.start('n2')]),
     );
     await cluster.pass(5000);
-    const clear = concernsOf(cluster.node('n2')).raise(concern);
+    const clear = healthOf(cluster.node('n2')).raise(concern);
     const reports = await cluster.settle(cluster.node('n1').resources.status());
     assert.deepEqual(reports.flatMap(reportToLines).map(stripVTControlCharacters), [
       'n1: ready at revision 0',
@@ -33,7 +33,7 @@ describe('a warning of a node', () => {
   it('appears in the health checks of the node, even without a registry @slow', async () => {
     const cluster = new SimCluster(1, ['n1']);
     const node = await cluster.settle(cluster.start('n1'));
-    concernsOf(node).raise(concern);
+    healthOf(node).raise(concern);
     const findings = await operate(node.rpc, { node: 'n1', timeoutMs: 5000 }, 'examine', undefined);
     assert.deepEqual(findings.at(-1), {
       check: 'stream a',

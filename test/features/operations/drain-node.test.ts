@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { ClusterError, type ErrorCode } from '../../../src/base/errors.js';
 import { drainNode } from '../../../src/features/operations/commands/drain-node.js';
-import type { GuestWork } from '../../../src/host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../src/host/commands/command.js';
 
 /** The member `b` is listed at once, and its services after `knownAfterMs`. */
 function createWork(knownAfterMs: number) {
@@ -14,7 +14,7 @@ function createWork(knownAfterMs: number) {
     invoke: async () => void (seen.isDrained = true),
   };
   const pause = async (durationMs: number): Promise<void> => void (seen.pausedMs += durationMs);
-  return { seen, work: { guest, pause, print: () => undefined, timeoutMs: 2000 } as unknown as GuestWork };
+  return { seen, work: { guest, pause, print: () => undefined, timeoutMs: 2000 } as unknown as GuestCommandRuntime };
 }
 
 describe('the drain command', () => {
@@ -57,7 +57,7 @@ function createOldCluster(follower: string | undefined, failures: ErrorCode[] = 
     pause: setImmediate,
     print: () => undefined,
     timeoutMs: 2000,
-  } as unknown as GuestWork;
+  } as unknown as GuestCommandRuntime;
   return { requests, work };
 }
 
@@ -106,7 +106,11 @@ async function drainWhileCopying(staying: readonly string[], copyingMs: number):
   };
   const pause = async (durationMs: number): Promise<void> => void (pausedMs += durationMs);
   const terminal = { note: (text: string) => notes.push(text) };
-  await drainNode({ guest, terminal, pause, print: () => undefined, timeoutMs: 2000 } as unknown as GuestWork, 'c', 0);
+  await drainNode(
+    { guest, terminal, pause, print: () => undefined, timeoutMs: 2000 } as unknown as GuestCommandRuntime,
+    'c',
+    0,
+  );
   return notes;
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
-import { concernsOf, mergeWeakPoints } from '../../../src/host/concerns.js';
+import { healthOf, mergeWeakPoints } from '../../../src/host/concerns.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
 import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -85,7 +85,7 @@ describe('the single points of failure', () => {
     await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...stored, copies: 3 }))));
     const seen = new Set<string>();
     const look = (): boolean => {
-      const points = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).weakPoints());
+      const points = cluster.running.flatMap((name) => healthOf(cluster.node(name)).weakPoints());
       for (const { subject, message } of points) seen.add(`${subject}: ${message}`);
       return seen.size > 0 && points.length === 0;
     };
@@ -100,7 +100,7 @@ describe('the single points of failure', () => {
     const stream = await cluster.settle(node.streams.define('own', { copies: 1 }));
     for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
     const isNamed = (): boolean =>
-      concernsOf(node)
+      healthOf(node)
         .weakPoints()
         .some(({ subject }) => subject === 'stream own');
     const changed = node.streams.update('own', { copies: 3 });

@@ -5,7 +5,7 @@ import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { extend } from '../../../src/features/rollouts/firmware-service.js';
 import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
 import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { takeRows } from '../../../src/host/operations/paging.js';
 import { FakeClient } from '../devices/fake-client.js';
@@ -33,7 +33,7 @@ describe('features/rollouts/rollout-leader', () => {
     const failure = 'b failed it refused the order: battery low';
     assert.deepEqual(await site.show(), [`halted ${reason}`, 'a done', failure, 'c done', 'd absent', 'e absent']);
     assert.deepEqual(
-      concernsOf(plant.node('a'))
+      healthOf(plant.node('a'))
         .list()
         .map(({ message }) => message),
       [reason],
@@ -49,7 +49,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual(await site.show(), ['done', 'a done', 'b done', 'c done', 'd done', 'e skipped it was removed']);
     assert.deepEqual([had.orders, new Set(bad.orders.map((order) => readField(order, 'id'))).size], [[], 2]);
     assert.notEqual(readField(away.orders[0], 'ticket'), readField(good.orders[0], 'ticket'));
-    assert.deepEqual(concernsOf(plant.node('a')).list(), []);
+    assert.deepEqual(healthOf(plant.node('a')).list(), []);
     await plant.done(plant.resources.delete(['rollout/two']));
     await plant.pass(1000);
     assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { RuleMonitor } from '../../../src/features/rules/rule-monitor.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { commitToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TenantSite } from '../../cluster/access/tenant-site.js';
@@ -69,7 +69,7 @@ describe('a broken rule', () => {
         node.bus.publish(topicOf(id), { properties: { t: 1 } });
         await plant.pass(200);
       }
-      return concernsOf(node)
+      return healthOf(node)
         .examine()
         .flatMap(({ kind, subject, message }) => (subject.endsWith('rule hot') ? [`${kind}: ${message}`] : []));
     };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createDeviceSet } from '../../../src/cluster/access/scope.js';
 import type { Alarm, AlarmPage, AlarmQuery } from '../../../src/features/rules/api/rule-state.js';
 import { listInScope } from '../../../src/features/rules/scoped-alarms.js';
-import type { RightHolder } from '../../../src/host/operations/operation-request.js';
+import type { PermissionHolder } from '../../../src/host/operations/operation-request.js';
 
 const alarms = Array.from({ length: 2500 }, (_, index): Alarm => {
   const key = String(index).padStart(4, '0');
@@ -11,7 +11,7 @@ const alarms = Array.from({ length: 2500 }, (_, index): Alarm => {
   const severity = index % 500 === 499 ? 'critical' : 'minor';
   return { id: key, rule: 'hot', key, ...times, ...state, severity, value: { product: 'p', device: key } };
 });
-const caller = { principal: { scope: {} } } as RightHolder;
+const caller = { principal: { scope: {} } } as PermissionHolder;
 
 /** Like a node of an earlier release, it knows no filter. */
 async function list({ after = '', limit = 100, rule: _rule, ...unknown }: AlarmQuery): Promise<AlarmPage> {
@@ -41,7 +41,7 @@ describe('a filter for active alarms', () => {
     const told = { receiver: 'ops', state: 'waiting', change: 'raised', failures: 1 } as const;
     const alarm = { ...(alarms[0] ?? assert.fail()), deliveries: [{ ...told, error: 'chat.test gave no answer' }] };
     const seenBy = async (scope: object, isAllowed: boolean): Promise<unknown> => {
-      const asker = { principal: { scope }, allows: (_right, _name) => isAllowed } as RightHolder;
+      const asker = { principal: { scope }, allows: (_right, _name) => isAllowed } as PermissionHolder;
       const page = await listInScope({}, asker, async () => ({ alarms: [alarm], total: 1, partial: false }));
       return page.alarms.map(({ deliveries }) => deliveries);
     };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { readFileSync } from 'node:fs';
 import type { Observable } from 'rxjs';
 import { must } from '../../../src/base/assert.js';
@@ -268,7 +268,7 @@ describe('shared data after a partition', () => {
     await all(empty.set('x', 'partial'), empty.set('y', 'new'));
     await heal();
     assert.deepEqual(await all(empty.get('x'), empty.get('y')), ['whole', 'new']);
-    const concerns = sim.running.flatMap((name) => concernsOf(sim.node(name)).list());
+    const concerns = sim.running.flatMap((name) => healthOf(sim.node(name)).list());
     assert.equal(concerns.filter(({ kind }) => kind === 'lost').length, 1);
   });
 

@@ -6,7 +6,7 @@ import { layerCodec } from '../../../src/io/codec/layered-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 import { ByteWriter } from '../../../src/base/bytes.js';
-import { findDataFault } from '../../../src/base/data.js';
+import { findDataError } from '../../../src/base/data.js';
 import type { ClusterError } from '../../../src/base/errors.js';
 import type { Codec } from '../../../src/io/codec/api.js';
 import { checkCodec, checkLaneCodec } from '../../../src/testing/conformance/codec.js';
@@ -27,7 +27,7 @@ describe('codec', () => {
     const decoder = codec.createDecoder();
     fc.assert(
       fc.property(anyData, (value) => {
-        assert.equal(findDataFault(value), undefined);
+        assert.equal(findDataError(value), undefined);
         assert.deepEqual(codec.decode(codec.encode(value)), value);
         const bytes = encoder.encode(value);
         while (decoder.definitionCount < encoder.definitionCount) {

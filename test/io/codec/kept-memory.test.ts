@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { ByteWriter, keptBytesMax } from '../../../src/base/bytes.js';
+import { ByteWriter, retainedBytesMax } from '../../../src/base/bytes.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { collectGarbage } from '../../collect-garbage.js';
 
 const codec = createMsgpackCodec();
-const text = 'x'.repeat(keptBytesMax + 1);
+const text = 'x'.repeat(retainedBytesMax + 1);
 
 describe('the memory of a long value', () => {
   it('is not retained by the encoder or the decoder of a lane', async () => {

@@ -4,9 +4,9 @@ import { runInThisContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { must } from '../../../src/base/assert.js';
 import { isNumberList } from '../../../src/base/collections/number-list.js';
-import { findDataFault } from '../../../src/base/data.js';
+import { findDataError } from '../../../src/base/data.js';
 import { toLiveBytes, toObjectBytes } from '../../../src/base/heap-bytes.js';
-import { findJsonFault } from '../../../src/base/json-data.js';
+import { findJsonError } from '../../../src/base/json-data.js';
 import { finishNow } from '../../../src/base/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
@@ -37,8 +37,8 @@ describe('a long list of numbers that is read in slices', () => {
     const judge = (list: unknown): unknown[] => [
       toObjectBytes(list),
       toLiveBytes(list, Infinity, true),
-      findDataFault(list),
-      findJsonFault(list),
+      findDataError(list),
+      findJsonError(list),
     ];
     for (const item of [2.5, NaN, -Infinity, undefined, 'a text', () => 1]) {
       const list = read(codec.encode(fractions));

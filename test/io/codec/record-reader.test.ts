@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
-import { common } from '../../../src/io/codec/msgpack-forms.js';
+import { commonOptions } from '../../../src/io/codec/msgpack-forms.js';
 import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
 import { notRead, RecordReader } from '../../../src/io/codec/record-reader.js';
 import { dataDepthMax } from '../../../src/base/data.js';
@@ -126,7 +126,7 @@ function read(reader: RecordReader, bytes: Uint8Array): unknown {
 function createPackr(): Packr {
   const structures = [...keyLists, ['only']].map((keys) => Object.assign([...keys], { isShared: true }));
   const limits = { maxSharedStructures: sharedRecordsMax, maxOwnStructures: sharedRecordsMax };
-  return new Packr({ ...common, ...limits, structures, mapsAsObjects: false });
+  return new Packr({ ...commonOptions, ...limits, structures, mapsAsObjects: false });
 }
 
 const packing = createPackr();

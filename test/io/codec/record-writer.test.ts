@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
-import { common, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
+import { commonOptions, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
 import { RecordWriter } from '../../../src/io/codec/record-writer.js';
@@ -56,7 +56,7 @@ describe('record writer', () => {
   });
 
   it('writes numbers as compactly as msgpackr does', () => {
-    const packr = new Packr({ ...common, structures: [['a']], mapsAsObjects: false });
+    const packr = new Packr({ ...commonOptions, structures: [['a']], mapsAsObjects: false });
     const edges = [0, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 1.5, 2 ** 53];
     for (const number of [...edges, ...edges.map((edge) => -edge), -33, -129, -32_769, Number.NaN, Infinity]) {
       assert.deepEqual(write([['a']], [number])?.subarray(1), new Uint8Array(packr.pack([number])), String(number));
@@ -178,7 +178,7 @@ function readByMsgpackr(bytes: Uint8Array, keyLists: readonly (readonly string[]
   assert.equal(new MsgpackScanner().scan(bytes, 1, bytes.length, { records: true, shared: sizes }), undefined);
   const structures = keyLists.map((keys) => Object.assign([...keys], { isShared: true }));
   const limits = { maxSharedStructures: sharedRecordsMax, maxOwnStructures: sharedRecordsMax };
-  return new Packr({ ...common, ...limits, structures, mapsAsObjects: false }).unpack(bytes.subarray(1));
+  return new Packr({ ...commonOptions, ...limits, structures, mapsAsObjects: false }).unpack(bytes.subarray(1));
 }
 
 function keysOf(encoder: { readonly definitionCount: number; definition(index: number): Uint8Array }): string[][] {

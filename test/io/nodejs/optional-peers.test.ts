@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import { type findPeerFault, loadPeer } from '../../../src/io/nodejs/optional-peers.js';
+import { type findPeerError, loadPeer } from '../../../src/io/nodejs/optional-peers.js';
 import { UserFolder } from '../../package/user-folder.js';
 
 describe('an optional package', () => {
   let folder: UserFolder;
   /** The loader of a program in the folder. */
   let load: typeof loadPeer;
-  let findFault: typeof findPeerFault;
+  let findFault: typeof findPeerError;
 
   const install = (name: string, version: string, code = `exports.version = '${version}';`): void => {
     folder.write(`node_modules/${name}/package.json`, JSON.stringify({ name, version, main: 'index.js' }));
@@ -24,7 +24,7 @@ describe('an optional package', () => {
     await build({ entryPoints, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node' });
     ({ loadPeer: load, findPeerFault: findFault } = (await import(pathToFileURL(outfile).href)) as {
       loadPeer: typeof loadPeer;
-      findPeerFault: typeof findPeerFault;
+      findPeerFault: typeof findPeerError;
     });
   });
   afterEach(() => folder.remove());

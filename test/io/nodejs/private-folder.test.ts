@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { openFolderAt } from '../../../src/io/nodejs/node-storage.js';
+import { openDataDirectoryAt } from '../../../src/io/nodejs/node-storage.js';
 
 describe('the permissions of a data directory', () => {
   let root = '';
   const modeOf = (name: string): number => statSync(join(root, name)).mode & 0o777;
   const openAndClose = async (): Promise<void> => {
     const parts = { clock: new NodeClock(), logger: silentLogger, metrics: noMetrics };
-    await (await openFolderAt(join(root, 'data'), parts)).close();
+    await (await openDataDirectoryAt(join(root, 'data'), parts)).close();
   };
   const reopenWith = async (mode: number): Promise<number[]> => {
     for (const name of ['data', 'data/logs']) chmodSync(join(root, name), mode);

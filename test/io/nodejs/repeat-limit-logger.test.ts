@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { thrownToFields } from '../../../src/base/handler-bugs.js';
-import { type Notice, RepeatLimitLogger, noticeToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
+import { type LogEntry, RepeatLimitLogger, logEntryToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the default logger of a node', () => {
   function make(): { simulator: Simulator; logger: RepeatLimitLogger; lines: string[] } {
     const [simulator, lines] = [new Simulator({ seed: 1 }), new Array<string>()];
-    const print = (notice: Notice): void =>
-      void lines.push(noticeToLine(notice, 0).replace('1970-01-01T00:00:00.000Z ', ''));
+    const print = (notice: LogEntry): void =>
+      void lines.push(logEntryToLine(notice, 0).replace('1970-01-01T00:00:00.000Z ', ''));
     return { simulator, logger: new RepeatLimitLogger(simulator, print), lines };
   }
 

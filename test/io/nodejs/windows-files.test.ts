@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { repeatWhileBlocked } from '../../../src/io/nodejs/windows-files.js';
-import { logFolderName } from '../../../src/io/storage/log-names.js';
+import { retryWhileBlocked } from '../../../src/io/nodejs/windows-files.js';
+import { logDirectoryName } from '../../../src/io/storage/log-names.js';
 import { makeFolder } from '../storage/real-folder.js';
 import { asOnSystem } from './other-system.js';
 
 describe('names that Windows reserves', () => {
-  const reserved = ['aux', 'con.x', 'nul.', 'com1', 'lpt9', 'prn', 'stream/a.', '..'].map(logFolderName);
+  const reserved = ['aux', 'con.x', 'nul.', 'com1', 'lpt9', 'prn', 'stream/a.', '..'].map(logDirectoryName);
   const escaped = ['%61ux', '%63on.x', '%6eul%2e', '%63om1', '%6cpt9', '%70rn', 'stream%2fa%2e', '%2e%2e'];
-  const others = ['console', 'a.aux', 'AUX', '.', '%61ux', 'a%2e'].map(logFolderName);
+  const others = ['console', 'a.aux', 'AUX', '.', '%61ux', 'a%2e'].map(logDirectoryName);
 
   for (const [writer, reader, onDisk] of [
     ['win32', 'win32', escaped],
@@ -48,7 +48,7 @@ describe('a rename that is refused', () => {
         let calls = 0;
         const call = (): Promise<void> =>
           (calls += 1) <= refusals ? Promise.reject(Object.assign(new Error(code), { code })) : Promise.resolve();
-        const outcome = await repeatWhileBlocked(call, () => Promise.resolve()).then(
+        const outcome = await retryWhileBlocked(call, () => Promise.resolve()).then(
           () => 'done',
           (error: unknown) => String(error).replace('Error: ', ''),
         );

@@ -3,10 +3,10 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
-import { readFolderName } from '../../../src/io/nodejs/folder-name.js';
+import { readStoredNodeName } from '../../../src/io/nodejs/folder-name.js';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
-import { checkFolderSign } from '../../../src/io/storage/check-folder-sign.js';
-import { signFiles, signToText, textToSign } from '../../../src/io/storage/machine/folder-sign.js';
+import { checkManifest } from '../../../src/io/storage/check-folder-sign.js';
+import { manifestFileNames, encodeManifest, parseManifest } from '../../../src/io/storage/machine/folder-sign.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 
@@ -21,14 +21,14 @@ describe('the marker file of a data directory', () => {
 
   it('is never misread after a bit flip or truncation', () => {
     const sign = { format: 1, writtenBy: '0.1.0', node: 'plant-7' };
-    const whole = textToBytes(signToText(sign));
+    const whole = textToBytes(encodeManifest(sign));
     const flip = (bit: number): Uint8Array =>
       whole.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
     const damaged = Array.from({ length: whole.length * 8 }, (_, bit) => flip(bit));
     for (const bytes of [...damaged, ...Array.from(whole.keys(), (end) => whole.subarray(0, end))]) {
       let read = sign as object;
       try {
-        read = textToSign(bytesToText(bytes));
+        read = parseManifest(bytesToText(bytes));
       } catch (error) {
         assert.ok(error instanceof Error);
       }
@@ -51,30 +51,36 @@ describe('the marker file of a data directory', () => {
     assert.equal((await cluster.settle(streams.list())).length, 1);
   });
 
-  for (const name of signFiles) {
+  for (const name of manifestFileNames) {
     it(`preserves the node name when ${name} is corrupt, and is repaired`, async () => {
       const files = new NodeFiles(folder.path);
-      await checkFolderSign(files, { logger, nodeName: 'a' });
+      await checkManifest(files, { logger, nodeName: 'a' });
       const whole = textOf(name);
       writeFileSync(join(folder.path, name), whole.replace('"a"', '"c"'));
-      assert.equal(readFolderName(folder.path), 'a');
-      await checkFolderSign(files, { logger, nodeName: 'a' });
-      assert.deepEqual([signFiles.map(textOf), errors.length], [[whole, whole], name === 'scalebus.json' ? 1 : 0]);
+      assert.equal(readStoredNodeName(folder.path), 'a');
+      await checkManifest(files, { logger, nodeName: 'a' });
+      assert.deepEqual(
+        [manifestFileNames.map(textOf), errors.length],
+        [[whole, whole], name === 'scalebus.json' ? 1 : 0],
+      );
     });
   }
 
   it('still refuses the directory of a newer release, using its backup copy', async () => {
-    writeFileSync(join(folder.path, signFiles[0]), '{"for');
-    writeFileSync(join(folder.path, signFiles[1]), signToText({ format: 2, writtenBy: '9.1.0', node: 'a' }));
+    writeFileSync(join(folder.path, manifestFileNames[0]), '{"for');
+    writeFileSync(
+      join(folder.path, manifestFileNames[1]),
+      encodeManifest({ format: 2, writtenBy: '9.1.0', node: 'a' }),
+    );
     await assert.rejects(openRealFolder(folder.path), { code: 'incompatible' });
   });
 
   it('is rewritten in the directory of an earlier release, which has no backup copy', async () => {
     cpSync('test/fixtures/data-format-1', folder.path, { recursive: true });
-    writeFileSync(join(folder.path, signFiles[0]), '');
+    writeFileSync(join(folder.path, manifestFileNames[0]), '');
     const opened = await openRealFolder(folder.path, logger);
     assert.deepEqual(await opened.logs.list(), ['Readings/ä', 'cut']);
     await opened.close();
-    assert.deepEqual([textToSign(textOf(signFiles[0])).format, errors.length], [1, 1]);
+    assert.deepEqual([parseManifest(textOf(manifestFileNames[0])).format, errors.length], [1, 1]);
   });
 });

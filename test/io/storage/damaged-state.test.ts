@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync, mkdtempSync, rmSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { textToBytes } from '../../../src/base/text.js';
-import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
 import { openRealFolder } from './real-folder.js';
 
 describe('a state store with a corrupt log', () => {
@@ -21,7 +21,7 @@ describe('a state store with a corrupt log', () => {
 
   afterEach(() => rmSync(path, { recursive: true }));
 
-  async function use<T>(work: (folder: DataFolder) => T | Promise<T>): Promise<T> {
+  async function use<T>(work: (folder: DataDirectory) => T | Promise<T>): Promise<T> {
     const folder = await openRealFolder(path);
     try {
       return await work(folder);

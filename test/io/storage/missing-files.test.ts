@@ -4,7 +4,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
 import type { OpenFile } from '../../../src/io/storage/files.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
@@ -16,12 +16,12 @@ async function store(log: Log): Promise<number> {
   return sequence;
 }
 
-function openLog({ logs }: DataFolder): Promise<Log> {
+function openLog({ logs }: DataDirectory): Promise<Log> {
   return logs.open('a', { durability: 'synced', fileBytes: 0x4000 });
 }
 
 /** Leaves a file for each of the records from 4 to 8, and one for some later ones. */
-async function fill(folder: DataFolder): Promise<Log> {
+async function fill(folder: DataDirectory): Promise<Log> {
   const log = await openLog(folder);
   for (let count = 0; count < 8; count += 1) {
     log.append({ topic: 't', value: new Uint8Array(0x4000) });
@@ -55,7 +55,7 @@ describe('a log that checks for deleted files', () => {
       const secrets = { randomBytes: (length: number) => new Uint8Array(length) };
       const parts = { clock: simulator, logger: silentLogger, metrics: noMetrics, secrets, checksum: crc32 };
       const run = async (): Promise<void> => {
-        const { logs } = await openDataFolder({ ...parts, files: new OddFiles(disk) });
+        const { logs } = await openDataDirectory({ ...parts, files: new OddFiles(disk) });
         const log = await logs.open('a', { durability: 'synced' });
         listings = 0;
         for (let count = 1; count <= 50; count += 1) assert.equal(await store(log), count);

@@ -4,21 +4,21 @@ import { must } from '../../../src/base/assert.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
 import type { SimFile } from '../../../src/testing/sim-file.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('a state log that is corrupted while its node runs', () => {
   let cluster: SimCluster;
-  let folder: DataFolder;
+  let folder: DataDirectory;
 
   async function open(): Promise<void> {
     cluster.network.revive('a');
     const { clock, disk } = cluster.network.machine('a');
     const secrets = { randomBytes: (length: number) => new Uint8Array(length) };
     const parts = { clock, secrets, logger: silentLogger, metrics: noMetrics, checksum: crc32 };
-    folder = await cluster.settle(openDataFolder({ ...parts, files: new SimFiles(disk) }));
+    folder = await cluster.settle(openDataDirectory({ ...parts, files: new SimFiles(disk) }));
   }
 
   async function write(key: string, value: Uint8Array | undefined): Promise<void> {

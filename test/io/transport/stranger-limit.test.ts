@@ -2,17 +2,21 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { remoteToSource } from '../../../src/base/ip-range.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { type Stranger, StrangerLimit, type StrangerOptions } from '../../../src/io/transport/stranger-limit.js';
+import {
+  type UnauthenticatedConnection,
+  UnauthenticatedLimit,
+  type UnauthenticatedLimitOptions,
+} from '../../../src/io/transport/stranger-limit.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
 
-function create(options: Omit<StrangerOptions, 'port'>) {
+function create(options: Omit<UnauthenticatedLimitOptions, 'port'>) {
   const [clock, metrics] = [new Simulator({ seed: 1 }), new CountedMetrics()];
   const dropped: string[] = [];
   const warned: unknown[] = [];
   const logger = { ...silentLogger, warn: (_text: string, fields?: object) => void warned.push(fields) };
-  const limit = new StrangerLimit({ clock, logger, metrics }, { port: 'mqtt', ...options });
-  const enter = (remote: string, countBytes?: () => number): Stranger | undefined =>
+  const limit = new UnauthenticatedLimit({ clock, logger, metrics }, { port: 'mqtt', ...options });
+  const enter = (remote: string, countBytes?: () => number): UnauthenticatedConnection | undefined =>
     limit.enter({ remote, countBytes, drop: (why) => void dropped.push(`${remote} ${why}`) });
   return { clock, metrics, limit, dropped, warned, enter };
 }
@@ -71,7 +75,7 @@ describe('the limit for unauthenticated connections', () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('enter', 'enter', 'hear', 'leave'), fc.nat(4)), { size: 'large' });
     const property = fc.property(steps, (given) => {
       const { limit } = create({ connectionsMax: 3 });
-      const open = new Map<object, { readonly host: number; readonly stranger: Stranger }>();
+      const open = new Map<object, { readonly host: number; readonly stranger: UnauthenticatedConnection }>();
       for (const [step, host] of given) {
         const [key = {}, own] = [...open].find(([, one]) => one.host === host) ?? [];
         if (step === 'hear') own?.stranger.addReceivedBytes(1);

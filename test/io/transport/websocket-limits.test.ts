@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
-import { answerPings, limitFrames } from '../../../src/io/transport/websocket-limits.js';
+import { respondToPings, limitFrames } from '../../../src/io/transport/websocket-limits.js';
 import { TurnClock } from './turn-clock.js';
 
 const toPing = (number: number): Buffer => Buffer.of(0x89, 0x81, 0, 0, 0, 0, number);
@@ -56,7 +56,7 @@ describe('the frames of WebSocket clients', () => {
 
   it('get pongs for the first pings of a flood, and for the last one', async () => {
     const { socket, below, written } = await accept();
-    answerPings(socket);
+    respondToPings(socket);
     const numbers = Array.from({ length: 200 }, (_, at) => at);
     below.push(Buffer.concat(numbers.map(toPing)));
     await nextTurn();

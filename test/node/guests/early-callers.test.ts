@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { EarlyCallers } from '../../../src/node/guests/early-callers.js';
+import { EarlyConnections } from '../../../src/node/guests/early-callers.js';
 import type { Connection } from '../../../src/io/transport/connections.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('connections that arrive during the start', () => {
   it('are passed on once, in order', () => {
-    const early = new EarlyCallers();
+    const early = new EarlyConnections();
     const [first, second] = [caller(), caller()];
     early.hold(first);
     early.hold(second);
@@ -16,7 +16,7 @@ describe('connections that arrive during the start', () => {
   });
 
   it('are closed when a start fails, and when too many wait', () => {
-    const early = new EarlyCallers();
+    const early = new EarlyConnections();
     const callers = Array.from({ length: 65 }, caller);
     for (const one of callers) early.hold(one);
     assert.deepEqual(

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { ask } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/ask-nodes.js';
 import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
@@ -21,7 +21,7 @@ describe('the statistics of a node', () => {
     await cluster.settle(fill('jobs', ownSeriesMax + 10));
     await cluster.settle(fill('bridge.up', 1));
     await cluster.pass(2000);
-    const { consumers } = await cluster.settle(ask(rpc, nodeWires.figures, undefined, { node: 'a' }));
+    const { consumers } = await cluster.settle(callWire(rpc, nodeWires.figures, undefined, { node: 'a' }));
     assert.equal(consumers, 2 * (ownSeriesMax + 10));
   });
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { operate } from '../../../src/features/operations/operations-contract.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
@@ -42,7 +42,7 @@ describe('a cluster with slow disks @slow', () => {
   function findDegraded(): readonly string[] {
     const { cluster } = nodes;
     const hasConcern = (name: string): boolean =>
-      concernsOf(cluster.node(name))
+      healthOf(cluster.node(name))
         .list()
         .some(({ subject }) => subject === `node ${name}`);
     return cluster.running.filter(hasConcern);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../src/base/text.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
@@ -34,7 +34,7 @@ function kill(...some: readonly string[]): void {
 
 function concerns(kind: string): readonly string[] {
   return [...nodes.roles.keys()]
-    .flatMap((name) => concernsOf(nodes.cluster.node(name)).list())
+    .flatMap((name) => healthOf(nodes.cluster.node(name)).list())
     .filter((one) => one.kind === kind && one.subject === 'keys of words')
     .map(({ message, remedy }) => `${message} ${remedy}`);
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { PlacedNodes } from './placed-nodes.js';
 
@@ -76,7 +76,7 @@ describe('placement on whole nodes', () => {
     nodes.placement('b').join({ name: 'words', slots: 8, handle: ({ body }) => ({ answer: body }) });
     await assert.rejects(nodes.call('a', 'k', 'w'), { code: 'unavailable' });
     assert.match(warnings.join(), /nodes differ in the slots/);
-    const concerns = concernsOf(nodes.cluster.node('a'));
+    const concerns = healthOf(nodes.cluster.node('a'));
     assert.match(concerns.list()[0]?.message ?? '', /^Node b defines other `slots`/);
     await nodes.stop('b');
     assert.equal(await nodes.call('a', 'k', 'w'), 'w');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { textToBytes } from '../../../src/base/text.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
@@ -140,7 +140,7 @@ for (const strict of [false, true]) {
       assert.equal(await copiesOfWrite(owner), 2);
       nodes.kill(second);
       await assert.rejects(nodes.call(owner, 'k', 'alone', { timeoutMs: 15_000 }));
-      const concerns = concernsOf(nodes.cluster.node(owner)).list();
+      const concerns = healthOf(nodes.cluster.node(owner)).list();
       assert.ok(concerns.some(({ kind, subject }) => kind === 'stopped' && subject === 'keys of words'));
     });
 
@@ -311,7 +311,7 @@ describe('a change of `strict` @slow', () => {
     await nodes.cluster.pass(7000);
     await nodes.calm();
     assert.equal(await nodes.call(lone, 'k', 'four', patient), 'one two three four');
-    const concerns = concernsOf(nodes.cluster.node(lone)).list();
+    const concerns = healthOf(nodes.cluster.node(lone)).list();
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of words'));
   });
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
@@ -47,7 +47,7 @@ async function restoreOneOfTwo(): Promise<void> {
 }
 
 function concerns(): string {
-  return JSON.stringify([...nodes.roles.keys()].flatMap((name) => concernsOf(nodes.cluster.node(name)).list()));
+  return JSON.stringify([...nodes.roles.keys()].flatMap((name) => healthOf(nodes.cluster.node(name)).list()));
 }
 
 async function assertWaitsForLast(): Promise<void> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { MemoryRegistry, SimCluster } from 'scalebus/testing';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 
 describe('a node that starts without its registry', () => {
   function start(onUnreachable: 'continue' | 'wait' | 'fail') {
@@ -22,7 +22,7 @@ describe('a node that starts without its registry', () => {
   it('raises a warning with the cause while it cannot get a session', async () => {
     const { cluster, backend, node, starting } = start('continue');
     const concerns = (): string[] =>
-      concernsOf(node)
+      healthOf(node)
         .list()
         .map(({ kind, subject, message }) => `${kind} ${subject}: ${message}`);
     await cluster.settle(starting);

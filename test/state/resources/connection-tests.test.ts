@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { ask } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/ask-nodes.js';
 import type { ConnectionTest } from '../../../src/host/resource-kind.js';
 import { test } from '../../../src/state/resources/api/resource-changes.js';
 import { Plant } from './plant.js';
@@ -12,7 +12,7 @@ describe('a connection test', () => {
   let target: SimTarget;
   let arrivals: Arrival[];
   const run = (text: string): Promise<readonly ConnectionTest[]> =>
-    plant.settle(ask(plant.node('a').rpc, test, [{ file: 'up.yaml', text }], { node: 'a', timeoutMs: 30_000 }));
+    plant.settle(callWire(plant.node('a').rpc, test, [{ file: 'up.yaml', text }], { node: 'a', timeoutMs: 30_000 }));
 
   beforeEach(async () => {
     plant = await Plant.of({ a: { data: 'data' }, b: { data: 'data' } });

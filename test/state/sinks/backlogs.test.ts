@@ -6,7 +6,7 @@ import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { mergeLags } from '../../../src/host/lag.js';
 import { lagsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import type { KeepOutcome, KeptEvent } from '../../../src/state/sinks/api.js';
@@ -340,12 +340,12 @@ describe('the backlog of a stuck rule or bridge', function () {
   }
 
   function concerns(): string {
-    const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list());
+    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list());
     return all.flatMap(({ kind, subject, message }) => (kind === 'stopped' ? `${subject}: ${message}` : [])).join('\n');
   }
 
   function remedyOf(subject: string): string {
-    const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list());
+    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list());
     return all.find((one) => one.kind === 'stopped' && one.subject === subject)?.remedy ?? '';
   }
 

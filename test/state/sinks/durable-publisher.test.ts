@@ -3,7 +3,7 @@ import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import type { KeepOptions } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.js';
@@ -84,7 +84,7 @@ describe('state/sinks', () => {
     cluster.kill('a', 'reset');
     assert.equal(await keep('b', 1), 'retry');
     const concerns = (): unknown[] =>
-      concernsOf(cluster.node('b'))
+      healthOf(cluster.node('b'))
         .list()
         .filter(({ subject }) => subject === 'rule pass');
     assert.equal(concerns().length, 1);
@@ -105,7 +105,7 @@ describe('state/sinks', () => {
     await start('a', 'c');
     for (const name of ['a', 'c']) {
       assert.equal(await keep(name, 2), 'retry');
-      const advice = concernsOf(cluster.node(name))
+      const advice = healthOf(cluster.node(name))
         .list()
         .map(({ remedy }) => remedy);
       assert.match(advice.join(), /Start.* \(?b\b/);
@@ -205,7 +205,7 @@ describe('state/sinks', () => {
   }
 
   function concernOf(name: string, subject: string): string {
-    const concerns = concernsOf(cluster.node(name)).list();
+    const concerns = healthOf(cluster.node(name)).list();
     const found = concerns.find((one) => one.kind === 'stopped' && one.subject === subject);
     return found === undefined ? '' : `${found.message} ${found.remedy}`;
   }

@@ -5,7 +5,7 @@ import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-option.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { readinessOf } from '../../../src/host/readiness.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { createGateway } from '../../../src/features/devices/api/gateway.js';
 import { settleLoading } from '../../settle-loading.js';
 
@@ -21,7 +21,7 @@ describe('a growing cluster', () => {
   }
 
   function listFindings(): readonly string[] {
-    const findings = concernsOf(cluster.node('b')).findings();
+    const findings = healthOf(cluster.node('b')).findings();
     return findings
       .filter(({ subject }) => subject === 'option copies of b')
       .map(({ check, kind }) => `${check} ${kind}`);
@@ -89,7 +89,7 @@ describe('a growing cluster', () => {
     await restart('b');
     assert.doesNotThrow(() => checkMayAcknowledge(cluster.node('b')));
     assert.ok(
-      concernsOf(cluster.node('b'))
+      healthOf(cluster.node('b'))
         .examine()
         .some(({ subject }) => subject === 'option copies of b'),
     );

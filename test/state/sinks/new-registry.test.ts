@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
@@ -149,7 +149,7 @@ describe('sinks that a new registry does not know', function () {
   }
 
   function concerns(name: string): string {
-    const found = concernsOf(cluster.node(name)).list();
+    const found = healthOf(cluster.node(name)).list();
     return found
       .flatMap(({ subject, message, remedy }) => (subject.startsWith('takers') ? `${message} ${remedy}` : []))
       .join();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { tenantWaitingMax } from '../../../src/cluster/access/tenant-waiting.js';
-import { Concerns } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/concerns.js';
 import { Delivery, SinkQueue, type SinkQueueDeps, type TenantScheduling } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -35,7 +35,7 @@ describe('the queue of a sink', () => {
       id: 'stream s',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: byPromise(({ event }) => {
         if (!isFull) return Promise.resolve(taken.push(event.id));
@@ -61,7 +61,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: byPromise(() => (isAway ? undefined : sleep(clock, 300))),
       onStuck: () => void (stuckCount += 1),
@@ -82,7 +82,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       send: byPromise(() => Promise.reject(error)),
       scheduling: forTenant({
         holdSenders: () => {
@@ -109,7 +109,7 @@ describe('the queue of a sink', () => {
         id,
         explain: () => ({ cause: '', remedy: '', isAway: false }),
         clock,
-        concerns: new Concerns(clock),
+        concerns: new NodeHealth(clock),
         scheduling: forTenant({ waiting: ofTenant }),
         send: byPromise(() => {
           if (sentCount === 0) clock.afterTurn(() => (sentCount = 0));
@@ -141,7 +141,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(async (_delivery, isFirst) => {
         if (!isFirst) repeatedCount += 1;
@@ -166,7 +166,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
       send: byPromise(({ event }, isFirst) => {
         if (!isBusy) return Promise.resolve(taken.push(event.id));
@@ -194,7 +194,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule', afterAttempts: (done) => void turns.push(done) }),
       send: byPromise(async ({ event }, isFirst) => {
         if (isFirst || event.id === '0') throw busy;
@@ -220,7 +220,7 @@ describe('the queue of a sink', () => {
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: true }),
       clock,
-      concerns: new Concerns(clock),
+      concerns: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
       send: () => false,
     });
@@ -242,7 +242,7 @@ describe('the queue of a sink', () => {
   ] as const) {
     it(end, async () => {
       const clock = new Simulator({ seed: 1 });
-      const concerns = new Concerns(clock);
+      const concerns = new NodeHealth(clock);
       const queue = new SinkQueue({
         id: 'stream s',
         explain: () => ({ cause: '', remedy: '', isAway }),

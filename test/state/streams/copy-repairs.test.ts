@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/testing/sim-disk.js';
 import type { SimFile } from '../../../src/testing/sim-file.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
@@ -53,7 +53,7 @@ const define = (node: string, definition: StreamDefinition) =>
   cluster.settle(cluster.node(node).streams.define('jobs', definition));
 const append = (node: string, value: unknown) => use(node, (stream) => stream.append(value));
 const info = (node: string) => use(node, (stream) => stream.info());
-const concerns = (node: string) => concernsOf(cluster.node(node)).list();
+const concerns = (node: string) => healthOf(cluster.node(node)).list();
 
 function read(node: string): Promise<unknown[]> {
   return use(node, async (stream) => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 const three = ['a', 'b', 'c'];
@@ -51,11 +51,11 @@ describe('a strict stream with a degraded replica', () => {
       await slowDown(slow);
       assert.ok((await write(3000)) < 30);
       assert.equal((await findReplicas()).includes(slow), false);
-      assert.match(concernsOf(nodes.cluster.node(slow)).list()[0]?.message ?? '', /has a slow disk/);
+      assert.match(healthOf(nodes.cluster.node(slow)).list()[0]?.message ?? '', /has a slow disk/);
       nodes.cluster.disk(slow).faults.delayMaxMs = 2;
       await nodes.cluster.pass(12_000);
       assert.deepEqual(await findReplicas(), three);
-      assert.deepEqual(concernsOf(nodes.cluster.node(slow)).list(), []);
+      assert.deepEqual(healthOf(nodes.cluster.node(slow)).list(), []);
       assert.equal((await nodes.read('b')).includes('gap'), false);
     });
 
@@ -92,7 +92,7 @@ describe('a strict stream with a degraded replica', () => {
     nodes.options = { seeds: [] };
     await nodes.start('c');
     await nodes.cluster.pass(15_000);
-    assert.match(concernsOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /node a and b may have records/);
+    assert.match(healthOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /node a and b may have records/);
     nodes.options = { seeds: ['c:7700'] };
     await nodes.start('a', 'b');
     await expectBothRecords();

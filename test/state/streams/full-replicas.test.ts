@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/testing/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
@@ -33,7 +33,7 @@ async function assertWhole(node: string): Promise<void> {
 }
 
 function hasLost(node: string): boolean {
-  return concernsOf(nodes.cluster.node(node))
+  return healthOf(nodes.cluster.node(node))
     .list()
     .some(({ kind }) => kind === 'lost');
 }

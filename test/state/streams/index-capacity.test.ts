@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { ClusterError, readField } from '../../../src/base/errors.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -29,7 +29,7 @@ async function start(definition: StreamDefinition, names = ['a']) {
     await cluster.startAll({ data: 'data' });
   };
   const concerns = (node = 'a'): string[] =>
-    concernsOf(cluster.node(node))
+    healthOf(cluster.node(node))
       .list()
       .map(({ subject }) => subject)
       .filter((subject) => subject.includes('index'));

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
@@ -99,7 +99,7 @@ describe('a stream whose files are deleted under a running node', () => {
     nodes.cluster.disk('a').remove(/./);
     assert.deepEqual(await nodes.read('a'), ['gap']);
     assert.ok(
-      concernsOf(nodes.cluster.node('a'))
+      healthOf(nodes.cluster.node('a'))
         .list()
         .some(({ kind }) => kind === 'lost'),
     );
@@ -120,7 +120,7 @@ function segmentsOf(node: string): readonly string[] {
 }
 
 function hasLoss(node: string): boolean {
-  return concernsOf(nodes.cluster.node(node))
+  return healthOf(nodes.cluster.node(node))
     .list()
     .some(({ kind }) => kind === 'lost');
 }

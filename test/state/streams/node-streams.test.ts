@@ -9,8 +9,8 @@ import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
 import type { SharedTable } from '../../../src/cluster/table/api.js';
-import type { DataFolder } from '../../../src/io/storage/data-folder.js';
-import { Concerns } from '../../../src/host/concerns.js';
+import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
+import { NodeHealth } from '../../../src/host/concerns.js';
 import { LocalStreams } from '../../../src/state/streams/local-streams.js';
 import { NodeStreams } from '../../../src/state/streams/node-streams.js';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
@@ -35,7 +35,7 @@ describe('a stream on a single node', () => {
   const codec = createMsgpackCodec();
   const clock = new NodeClock();
   const bus = createLocalBus();
-  let folder: DataFolder;
+  let folder: DataDirectory;
   let streams: NodeStreams;
 
   before(start);
@@ -47,7 +47,7 @@ describe('a stream on a single node', () => {
 
   async function start(): Promise<void> {
     folder = await openRealFolder(disk.path);
-    const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger, concerns: new Concerns(clock) };
+    const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger, concerns: new NodeHealth(clock) };
     const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
     const local = new LocalStreams({
       findLeader: () => undefined,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
-import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { Origins } from '../../../src/state/streams/origins.js';
@@ -11,7 +11,7 @@ const [north, south, unknown] = ['a'.repeat(32), 'b'.repeat(32), 'c'.repeat(32)]
 
 describe('the origins of a stream', () => {
   let disk: ReturnType<typeof makeFolder>;
-  let folder: DataFolder;
+  let folder: DataDirectory;
   let log: Log;
   let origins: Origins;
   /** Where each reading of the log began. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError, mayHaveRun } from '../../../src/base/errors.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { EventStream, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -23,7 +23,7 @@ async function startNodes(names: readonly string[]): Promise<void> {
 const open = (node: string) => cluster.settle(cluster.node(node).streams.open('orders'));
 
 function concerns(node: string): readonly string[] {
-  return concernsOf(cluster.node(node))
+  return healthOf(cluster.node(node))
     .list()
     .map(({ kind, subject }) => `${kind}: ${subject}`);
 }
@@ -293,7 +293,7 @@ describe('a node with streams under transient faults', () => {
     cluster.node('a').bus.publish('/t', 2);
     await cluster.pass(2000);
     assert.deepEqual([handled, concerns('a')], [[2], ['lost: events for stream orders']]);
-    assert.match(concernsOf(cluster.node('a')).list()[0]?.message ?? '', /on \/t was not recorded.*more than 16777216/);
+    assert.match(healthOf(cluster.node('a')).list()[0]?.message ?? '', /on \/t was not recorded.*more than 16777216/);
   });
 
   it('warns while a full disk blocks recording, and clears the warning when recording resumes', async () => {

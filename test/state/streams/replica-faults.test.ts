@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/testing/sim-disk.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
@@ -151,7 +151,7 @@ describe('the replicas of a stream', () => {
     await nodes.start(...names);
     nodes.registry.cutOff('a');
     const subjects = (): readonly string[] =>
-      concernsOf(nodes.cluster.node('a'))
+      healthOf(nodes.cluster.node('a'))
         .list()
         .map(({ subject }) => subject);
     await nodes.cluster.until(() => subjects().includes('stream jobs'));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { concernsOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/concerns.js';
 import { StreamReplica } from '../../../src/state/streams/copies/stream-replica.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
@@ -35,7 +35,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
       nodes.options = { seeds: [`${copy}:7700`] };
       await nodes.start(...copyNodes);
       await nodes.cluster.pass(11_000);
-      const concerns = concernsOf(nodes.cluster.node(copy)).list();
+      const concerns = healthOf(nodes.cluster.node(copy)).list();
       await nodes.start('a');
       await nodes.append(copy, 'three');
       assert.deepEqual(await nodes.read(copy), ['one', 'two', 'three']);
@@ -56,7 +56,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     look.mock.restore();
     await nodes.start(...copyNodes);
     await nodes.cluster.pass(11_000);
-    assert.match(concernsOf(nodes.cluster.node(copy)).list()[0]?.message ?? '', /node a may have records/);
+    assert.match(healthOf(nodes.cluster.node(copy)).list()[0]?.message ?? '', /node a may have records/);
   });
 
   it('do not wait for the third one if the second never stopped @slow', async () => {

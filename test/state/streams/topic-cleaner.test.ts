@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
 import type { Log } from '../../../src/io/storage/log.js';
-import type { DataFolder } from '../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
 import { LogSource } from '../../../src/state/streams/reading/log-source.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.js';
@@ -12,7 +12,7 @@ const head = { source: 'a', id: undefined, key: undefined, edge: undefined, head
 
 describe('a stream that keeps the newest records of each topic', () => {
   const disk = makeFolder();
-  let folder: DataFolder;
+  let folder: DataDirectory;
   let log: Log;
   let leader: StreamLeader;
 

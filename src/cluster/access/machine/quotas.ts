@@ -33,7 +33,7 @@ export const quotaNames = {
 } as const satisfies Record<string, keyof Quotas>;
 
 /** A kind of resource that an owner can hold. */
-export type Held = keyof typeof quotaNames;
+export type HeldKind = keyof typeof quotaNames;
 
 /** Estimated heap bytes per object. Payloads live outside the heap, and so does most of a device's record. */
 export const heapCosts = {
@@ -54,8 +54,8 @@ export function findEntryCost(text: string): number {
  * Estimated heap bytes of the names of a connection or session. Returns 0 for typical lengths, which `heapCosts`
  * already includes.
  */
-export function findTextCost(...texts: readonly (string | undefined)[]): number {
-  const length = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0);
+export function findTextCost(...strings: readonly (string | undefined)[]): number {
+  const length = strings.reduce((sum, text) => sum + (text?.length ?? 0), 0);
   return length > 256 ? 2 * length : 0;
 }
 

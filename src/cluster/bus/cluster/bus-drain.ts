@@ -41,8 +41,8 @@ export class BusDrain {
    * accepted.
    */
   async withdraw(timeoutMs: number): Promise<void> {
-    this.#subscribers = this.#core.subscribers().filter((part) => isOfProgram(part) && isWithdrawn(part));
-    this.#responders = this.#core.requests.responders().filter(isOfProgram);
+    this.#subscribers = this.#core.subscribers().filter((part) => belongsToApplication(part) && isWithdrawn(part));
+    this.#responders = this.#core.requests.responders().filter(belongsToApplication);
     const parts = [...this.#subscribers, ...this.#responders];
     for (const part of this.#subscribers) this.#outlet.withdrawPart(part, 'events');
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
@@ -102,7 +102,7 @@ export class BusDrain {
   #listOwn(): readonly (Subscriber | Responder)[] {
     const all = [...this.#core.subscribers(), ...this.#core.requests.responders()];
     // A subscription that was stopped meanwhile may still run a handler.
-    return [...new Set([...this.#subscribers, ...this.#responders, ...all.filter(isOfProgram)])];
+    return [...new Set([...this.#subscribers, ...this.#responders, ...all.filter(belongsToApplication)])];
   }
 }
 
@@ -117,7 +117,7 @@ export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadli
   for (const lane of listHolding()) lane.deliverDeferred();
 }
 
-function isOfProgram({ options }: Subscriber | Responder): boolean {
+function belongsToApplication({ options }: Subscriber | Responder): boolean {
   return options.isBuiltIn !== true;
 }
 

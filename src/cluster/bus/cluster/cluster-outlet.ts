@@ -2,12 +2,12 @@ import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
-import { FaultLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/fault-log.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { Logger } from '../../../base/logger.js';
 import type { TopicPattern } from '../../../base/topic.js';
-import type { CurrentGroupStrategy, WantedPatterns } from '../api.js';
+import type { CurrentGroupStrategy, RequestedPatterns } from '../api.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
 import { streamErrorCodes, type IncomingStream, type Links, type StreamSink } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';
@@ -23,13 +23,13 @@ import { type InterestKind, InterestWriter, type InterestOwner } from './interes
 import { LaneAcceptor } from './lane-acceptor.js';
 import type { OutEvent } from '../lanes/out-event.js';
 import type { OutLane } from '../lanes/out-lane.js';
-import { type AnswerSink, type AnswerSource, noAnswers, type BusRequest } from '../answers.js';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../answers.js';
 import type { EventCopy, Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
 import type { ExplainedNode } from '../explain.js';
 import type { BusLinkInfo } from '../link-info.js';
 import type { Peer, PeerInterest } from './peer.js';
 import { PeerDirectory } from './peer-directory.js';
-import { answerStream, askLink } from './remote-requests.js';
+import { serveRequestStream, sendRemoteRequest } from './remote-requests.js';
 import type { Responder } from '../responder.js';
 import { whenLinked } from './link-wait.js';
 import { assertGroupStrategy, type PeerRoute, withoutBypassed } from './routes.js';
@@ -73,7 +73,7 @@ export class ClusterOutlet implements Outlet {
   readonly #acceptor: LaneAcceptor;
   readonly #events: EventEncoder;
   readonly #meter: BusMetrics;
-  readonly #faults: FaultLog;
+  readonly #errorLog: WarningLog;
   /** One-time callbacks of `whenCapacity`. */
   readonly #capacityWaiters = new Set<() => void>();
   #unlisten: Unlisten[] = [];
@@ -88,7 +88,7 @@ export class ClusterOutlet implements Outlet {
     this.#table = deps.tables.open('interest');
     this.#interest = new InterestWriter(this.#table, clock, options.exactRowsMax);
     this.#events = new EventEncoder(codec);
-    this.#faults = new FaultLog(clock, logger);
+    this.#errorLog = new WarningLog(clock, logger);
     this.#meter = new BusMetrics(deps.metrics);
     const onMalformed = (peer: Peer | undefined): void => this.#onMalformed(peer);
     const deliverer = new Deliverer(core, clock, this.#meter);
@@ -196,7 +196,7 @@ export class ClusterOutlet implements Outlet {
     } catch (error) {
       this.#onUnsendable(message.topic, error);
     }
-    const result = this.#sendWide({ peers, lanes }, event, message);
+    const result = this.#sendToLanes({ peers, lanes }, event, message);
     if (event !== undefined) releaseEncoded(event);
     return result;
   }
@@ -226,7 +226,7 @@ export class ClusterOutlet implements Outlet {
    * Offers an event to each of its lanes. `event` is `undefined` if it could not be encoded, and every copy then counts
    * as refused.
    */
-  #sendWide(
+  #sendToLanes(
     { peers, lanes }: Pick<PeerRoute, 'peers' | 'lanes'>,
     event: OutEvent | undefined,
     message: Outgoing,
@@ -255,11 +255,11 @@ export class ClusterOutlet implements Outlet {
     return this.#peers.routes.findResponders(topic);
   }
 
-  sendRequest(responder: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource {
+  sendRequest(responder: RemoteResponder, request: BusRequest, sink: ResponseSink): ResponseSource {
     const link = this.#peers.find(responder.node)?.link;
-    if (link !== undefined) return askLink(link, this.#deps, request, sink);
+    if (link !== undefined) return sendRemoteRequest(link, this.#deps, request, sink);
     sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
-    return noAnswers;
+    return noResponses;
   }
 
   subscribed(subscriber: Subscriber): void {
@@ -267,7 +267,7 @@ export class ClusterOutlet implements Outlet {
     this.#interest.put(subscriber, 'events');
   }
 
-  narrow(subscriber: Subscriber): WantedPatterns {
+  narrow(subscriber: Subscriber): RequestedPatterns {
     return this.#interest.narrow(subscriber);
   }
 
@@ -308,7 +308,7 @@ export class ClusterOutlet implements Outlet {
   }
 
   explain(topic: string): readonly ExplainedNode[] {
-    return explainWants(this.#peers.routes.find(topic).wants);
+    return explainInterests(this.#peers.routes.find(topic).wants);
   }
 
   links(): readonly BusLinkInfo[] {
@@ -341,7 +341,7 @@ export class ClusterOutlet implements Outlet {
   #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
     // A peer that has never had a link has no connection to resume, so nothing is queued for it.
     if (!peer.wasLinked || lane === undefined || event === undefined) return false;
-    const own = formFor(peer, event);
+    const own = encodingFor(peer, event);
     return lane.accept(won === undefined ? own : { ...own, won });
   }
 
@@ -353,20 +353,20 @@ export class ClusterOutlet implements Outlet {
     }
     if (incoming.interaction === 'stream') {
       const origin = { node: this.#deps.self.name, exposeStacks: this.#deps.exposeStacks };
-      return answerStream({ ...this.#deps, origin, serve: this.#answer }, incoming);
+      return serveRequestStream({ ...this.#deps, origin, serve: this.#serveRequest }, incoming);
     }
     const peer = stream.link.peer.role === 'peer' ? this.#peers.get(stream.link.peer) : undefined;
     return this.#acceptor.accept(peer, incoming);
   }
 
-  readonly #answer = (request: BusRequest, source: string, sink: AnswerSink): AnswerSource => {
+  readonly #serveRequest = (request: BusRequest, source: string, sink: ResponseSink): ResponseSource => {
     const { topic } = request;
     if (this.#core.isAllowed({ action: 'request', topic, node: source })) {
       return this.#core.requests.serveRemote(request, source, sink);
     }
     this.#meter.forbidden.add();
     sink.onEnd(new ClusterError('unauthorized', `${source} may not request ${topic}`));
-    return noAnswers;
+    return noResponses;
   };
 
   /**
@@ -388,7 +388,7 @@ export class ClusterOutlet implements Outlet {
       const here = this.#core.findGroupStrategy(name);
       if (here === undefined || here === strategy) continue;
       const fields = { group: name, node: peer.id.name, strategy, here };
-      this.#faults.warn('nodes use different strategies for one group: use the same on all nodes', name, fields);
+      this.#errorLog.warn('nodes use different strategies for one group: use the same on all nodes', name, fields);
     }
   }
 
@@ -418,17 +418,17 @@ export class ClusterOutlet implements Outlet {
   #onMalformed(peer: Peer | undefined): void {
     this.#meter.malformed.add();
     const node = peer?.id.name ?? 'unknown';
-    const text = 'a node sent events that this one cannot read: check that both run compatible versions';
-    this.#faults.warn(text, node, { node });
+    const message = 'a node sent events that this one cannot read: check that both run compatible versions';
+    this.#errorLog.warn(message, node, { node });
     peer?.link?.close('protocol');
   }
 
   /** Keeps the link open, because a new link would deliver the same row. */
   #onMalformedRow({ id: { name: node } }: Peer, row: string): void {
     this.#meter.malformed.add();
-    const text =
+    const message =
       'a subscription of a node cannot be read, and gets no events from this one: check that both run compatible versions';
-    this.#faults.warn(text, node, { node, row });
+    this.#errorLog.warn(message, node, { node, row });
   }
 
   #notifyCapacity(): void {
@@ -465,14 +465,14 @@ function isPeerRoute(route: Route): route is PeerRoute {
 }
 
 /** Lists the peers that subscribed to a topic, each with its matching interest rows. */
-function explainWants(all: Iterable<PeerInterest>): readonly ExplainedNode[] {
-  const wants = new Map<Peer, string[]>();
-  for (const want of all) {
-    const because = wants.get(want.peer) ?? [];
-    wants.set(want.peer, because);
-    because.push(describeWant(want));
+function explainInterests(all: Iterable<PeerInterest>): readonly ExplainedNode[] {
+  const reasonsByPeer = new Map<Peer, string[]>();
+  for (const row of all) {
+    const because = reasonsByPeer.get(row.peer) ?? [];
+    reasonsByPeer.set(row.peer, because);
+    because.push(describeInterest(row));
   }
-  return Array.from(wants, ([peer, because]) => ({
+  return Array.from(reasonsByPeer, ([peer, because]) => ({
     node: peer.id.name,
     epoch: peer.id.epoch,
     because,
@@ -500,13 +500,13 @@ function peerToLinkInfo(peer: Peer): BusLinkInfo {
   };
 }
 
-function describeWant(want: PeerInterest): string {
-  if (want.kind === 'pattern') return want.text;
-  if (want.kind === 'lane') {
-    const { group, patterns } = want.interest;
-    return `lossless lane ${want.key}${group === undefined ? '' : ` of group ${group}`}: ${patterns.join(' ')}`;
+function describeInterest(row: PeerInterest): string {
+  if (row.kind === 'pattern') return row.text;
+  if (row.kind === 'lane') {
+    const { group, patterns } = row.interest;
+    return `lossless lane ${row.key}${group === undefined ? '' : ` of group ${group}`}: ${patterns.join(' ')}`;
   }
-  return want.index < 0 ? 'exact topics, as hashes' : `${want.text} narrowed to a set of values`;
+  return row.index < 0 ? 'exact topics, as hashes' : `${row.text} narrowed to a set of values`;
 }
 
 function sum<T>(items: readonly T[], read: (item: T) => number): number {
@@ -514,7 +514,7 @@ function sum<T>(items: readonly T[], read: (item: T) => number): number {
 }
 
 /** Returns the encoding of the event that the peer's release can read. */
-function formFor(peer: Peer, event: OutEvent): OutEvent {
+function encodingFor(peer: Peer, event: OutEvent): OutEvent {
   return peer.isBasic ? (event.basic ?? event) : event;
 }
 

@@ -9,7 +9,7 @@ import type { BusMetrics } from '../bus-metrics.js';
 import { bypassHeader, groupOnlyMark } from '../bypass-mark.js';
 import { type EventMetadata, noHeaders, SharedEvent } from '../event.js';
 import { Barrier } from '../barrier.js';
-import type { ArrivedEvent, DecodedValue } from '../lanes/in-lane.js';
+import type { ReceivedEvent, DecodedValue } from '../lanes/in-lane.js';
 import type { Peer } from './peer.js';
 import type { Recipients, DeliveryPlan } from '../delivery-plan.js';
 import type { Subscriber } from '../subscriber.js';
@@ -33,11 +33,12 @@ export class Deliverer {
    * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns the
    * `handledCode`, or a barrier that opens when the handlers are done.
    */
-  deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ArrivedEvent): Barrier | number {
+  deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Barrier | number {
     this.#meter.received.add();
     if (this.#core.isGuarded && this.#isForbidden(peer, arrived.topic)) return handledCode.failed;
     const recipients = lossless === undefined ? this.#findRecipients(arrived) : undefined;
-    const chosen = lossless === undefined ? this.#chooseMembers(recipients, arrived) : wantsIt(lossless, arrived);
+    const chosen =
+      lossless === undefined ? this.#chooseMembers(recipients, arrived) : selectIfAccepting(lossless, arrived);
     const isUnwanted = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
     if (isUnwanted) return this.#countUnwanted(arrived);
     const event = this.#decode(peer, arrived, lossless !== undefined);
@@ -48,19 +49,19 @@ export class Deliverer {
       done?.settle(true);
       return done ?? handledCode.done;
     }
-    return this.#answerPartial(done);
+    return this.#toPartialResult(done);
   }
 
   /**
    * Decodes a large value in slices, ahead of `deliver`. Returns `undefined` if it has no recipient, or the codec
    * cannot decode in slices.
    */
-  *decodeAhead(peer: Peer, lossless: Subscriber | undefined, arrived: ArrivedEvent): Sliced<DecodedValue | undefined> {
-    const isWanted =
+  *decodeAhead(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Sliced<DecodedValue | undefined> {
+    const hasRecipient =
       lossless === undefined
         ? arrived.won.length > 0 || this.#findRecipients(arrived).receipt.local > 0
-        : wantsIt(lossless, arrived).length > 0;
-    if (!isWanted) return undefined;
+        : selectIfAccepting(lossless, arrived).length > 0;
+    if (!hasRecipient) return undefined;
     const bytes = arrived.bytes.subarray(arrived.valueStart, arrived.valueEnd);
     const work = peer.vocabulary.decoder.decodeInSlices?.(bytes);
     if (work === undefined) return undefined;
@@ -73,7 +74,7 @@ export class Deliverer {
     }
   }
 
-  #countUnwanted({ won }: ArrivedEvent): number {
+  #countUnwanted({ won }: ReceivedEvent): number {
     this.#meter.unwanted.add();
     // The chosen member has left, so the sender must choose another one.
     return won.length > 0 ? handledCode.refused : handledCode.done;
@@ -83,7 +84,7 @@ export class Deliverer {
    * Creates the result for an event that some subscriptions got, although one of its groups has no member here. It was
    * not fully handled, but must not be sent again.
    */
-  #answerPartial(done: Barrier | undefined): Barrier | number {
+  #toPartialResult(done: Barrier | undefined): Barrier | number {
     this.#meter.unwanted.add();
     done?.drop();
     return done ?? handledCode.partial;
@@ -95,12 +96,12 @@ export class Deliverer {
     return isForbidden;
   }
 
-  #findRecipients(arrived: ArrivedEvent): Recipients {
+  #findRecipients(arrived: ReceivedEvent): Recipients {
     const all = this.#findPlan(arrived)?.foreign ?? noRecipients;
     return arrived.head.headers?.[bypassHeader] === groupOnlyMark ? { ...noRecipients, groups: all.groups } : all;
   }
 
-  #findPlan({ topic, head }: ArrivedEvent): DeliveryPlan | undefined {
+  #findPlan({ topic, head }: ReceivedEvent): DeliveryPlan | undefined {
     const { delivery } = this.#core;
     if (!head.broadcast) return delivery.find(topic).match;
     try {
@@ -111,7 +112,7 @@ export class Deliverer {
     }
   }
 
-  #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ArrivedEvent): readonly Subscriber[] {
+  #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ReceivedEvent): readonly Subscriber[] {
     if (recipients === undefined || won.length === 0) return nobody;
     const chosen: Subscriber[] = [];
     const names = won.length === 1 ? undefined : new Set(won);
@@ -123,7 +124,7 @@ export class Deliverer {
     return chosen;
   }
 
-  #decode(peer: Peer, arrived: ArrivedEvent, isPromised: boolean): SharedEvent | undefined {
+  #decode(peer: Peer, arrived: ReceivedEvent, isPromised: boolean): SharedEvent | undefined {
     const { topic, head, bytes, valueStart, valueEnd, decoded } = arrived;
     try {
       if (decoded !== undefined && 'error' in decoded) throw decoded.error;
@@ -168,7 +169,7 @@ const noRecipients: Recipients = {
  * Returns the subscription if it accepts the event. The topic is checked again here, because peers route by hashes and
  * by patterns that may be outdated.
  */
-function wantsIt(subscriber: Subscriber, { topic, head }: ArrivedEvent): readonly Subscriber[] {
+function selectIfAccepting(subscriber: Subscriber, { topic, head }: ReceivedEvent): readonly Subscriber[] {
   // A stopped member must refuse, so that the sender chooses another one.
   if (subscriber.stopped) return nobody;
   return head.broadcast || subscriber.filter.accepts(topic) ? [subscriber] : nobody;

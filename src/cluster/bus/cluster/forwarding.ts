@@ -1,6 +1,13 @@
 import type { Clock } from '../../../base/clock.js';
 import { assert } from '../../../base/assert.js';
-import type { BusAudience, BusForwarding, BusSubscription, Forwarded, PublishOptions, WantedPatterns } from '../api.js';
+import type {
+  BusAudience,
+  BusForwarding,
+  BusSubscription,
+  Forwarded,
+  PublishOptions,
+  RequestedPatterns,
+} from '../api.js';
 import type { BusCore } from '../bus-core.js';
 import { noHeaders, SharedEvent } from '../event.js';
 import { isElecting } from '../publisher.js';
@@ -35,16 +42,16 @@ export class Forwarding implements BusForwarding {
     this.audience = deps.core.audience;
   }
 
-  narrow(subscription: BusSubscription): WantedPatterns {
+  narrow(subscription: BusSubscription): RequestedPatterns {
     const subscriber = SubscriptionHandle.partOf(subscription);
     assert(subscriber instanceof Subscriber, 'a subscription of this bus');
     return this.#deps.outlet.narrow(subscriber);
   }
 
-  publish(spelling: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined {
+  publish(rawTopic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined {
     const { core, outlet, self } = this.#deps;
     if (!this.#isSimple(options)) return undefined;
-    const { topic, match } = core.delivery.find(spelling);
+    const { topic, match } = core.delivery.find(rawTopic);
     const route = outlet.find(topic);
     if (route.lanes.length > 0 || isElecting(match.own.groups, route, options)) return undefined;
     const headers = options.headers ?? noHeaders;

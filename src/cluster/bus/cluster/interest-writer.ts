@@ -3,7 +3,7 @@ import { hashText } from '../../../base/hash.js';
 import {
   bucketOf,
   findInterestKey,
-  interestKeyToText,
+  interestKeyToString,
   rowIdsMax,
   writeHashes,
   writeLaneInterest,
@@ -11,7 +11,7 @@ import {
   type GroupInterest,
   type InterestKey,
 } from '../machine/interest-row.js';
-import type { WantedPatterns } from '../api.js';
+import type { RequestedPatterns } from '../api.js';
 import { PatternSummary } from '../machine/pattern-summary.js';
 import type { SharedTable } from '../../table/api.js';
 import { hasOwnLane, laneBatchMax, type ResolvedGroup, type ResolvedSubscribeOptions } from '../subscribe-options.js';
@@ -48,11 +48,11 @@ export class InterestWriter {
    * The current claims of subscriptions for which they cannot be derived from the filter: those with `only`, whose set
    * the caller may mutate, and narrowed or withdrawn ones.
    */
-  readonly #held = new Map<InterestOwner, readonly Claim[]>();
+  readonly #storedClaims = new Map<InterestOwner, readonly Claim[]>();
   /** Number of subscriptions outside groups, by pattern row. */
   readonly #plain = new Map<string, number>();
   /** Number of responders outside groups that serve only some topics of the pattern, by pattern row. */
-  readonly #unsure = new Map<string, number>();
+  readonly #partial = new Map<string, number>();
   /** Ids of the subscriptions that an event can bypass, by pattern row. An id appears once per claim. */
   readonly #ids = new Map<string, readonly string[]>();
   /** The groups and their members, by pattern row. */
@@ -75,7 +75,7 @@ export class InterestWriter {
   #isWithdrawn = false;
   #hasLeftGroups = false;
   /** True while a flush is scheduled for the end of the turn. */
-  #isFlushing = false;
+  #isFlushScheduled = false;
 
   constructor(table: SharedTable, clock: Clock, exactRowsMax: number) {
     this.#table = table;
@@ -86,11 +86,11 @@ export class InterestWriter {
   /** Adds a subscription or responder, or replaces its filter `before`. */
   put(part: InterestOwner, kind: InterestKind, before?: SubscriptionFilter): void {
     if (this.#withdrawn.has(part)) return;
-    const old = this.#held.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
+    const old = this.#storedClaims.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
     const summary = this.#summaries.get(part);
     const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
-    if (part.filter.only === undefined && summary === undefined) this.#held.delete(part);
-    else this.#held.set(part, claims);
+    if (part.filter.only === undefined && summary === undefined) this.#storedClaims.delete(part);
+    else this.#storedClaims.set(part, claims);
     // Rows are written at the end of the turn, so peers see only the difference.
     for (const claim of old) this.#change(claim, part, -1);
     for (const claim of claims) this.#change(claim, part, 1);
@@ -101,9 +101,9 @@ export class InterestWriter {
    * Announces a summary of the patterns that are added to the returned set. The subscription's own patterns are
    * announced only while the summary is incomplete.
    */
-  narrow(part: InterestOwner): WantedPatterns {
+  narrow(part: InterestOwner): RequestedPatterns {
     const summary = new PatternSummary((row, hash, by) => {
-      if (hash === undefined) this.#changePattern(interestKeyToText(row), part, by);
+      if (hash === undefined) this.#changePattern(interestKeyToString(row), part, by);
       else this.#changeHash(row, hash, by);
       this.#flushLater();
     });
@@ -123,8 +123,8 @@ export class InterestWriter {
 
   /** Removes a subscription or responder. */
   remove(part: InterestOwner, kind: InterestKind): void {
-    const claims = this.#held.get(part) ?? claimsOf(part, kind, part.filter);
-    this.#held.delete(part);
+    const claims = this.#storedClaims.get(part) ?? claimsOf(part, kind, part.filter);
+    this.#storedClaims.delete(part);
     this.#summaries.get(part)?.clear();
     this.#summaries.delete(part);
     for (const claim of claims) this.#change(claim, part, -1);
@@ -137,10 +137,10 @@ export class InterestWriter {
    */
   withdrawPart(part: InterestOwner, kind: InterestKind): void {
     if (!part.options.broker) return;
-    const claims = this.#held.get(part) ?? claimsOf(part, kind, part.filter);
-    const isKept = (claim: Claim): boolean => claim.kind === 'lane' && part.options.group !== undefined;
-    for (const claim of claims) if (!isKept(claim)) this.#change(claim, part, -1);
-    this.#held.set(part, claims.filter(isKept));
+    const claims = this.#storedClaims.get(part) ?? claimsOf(part, kind, part.filter);
+    const isRetained = (claim: Claim): boolean => claim.kind === 'lane' && part.options.group !== undefined;
+    for (const claim of claims) if (!isRetained(claim)) this.#change(claim, part, -1);
+    this.#storedClaims.set(part, claims.filter(isRetained));
     this.#withdrawn.add(part);
     this.#flushLater();
   }
@@ -183,14 +183,14 @@ export class InterestWriter {
         }
         return;
       case 'pattern':
-        this.#changePattern(interestKeyToText(claim.row), part, by);
+        this.#changePattern(interestKeyToString(claim.row), part, by);
     }
   }
 
   #changeLane(lane: string, part: InterestOwner, by: 1 | -1): void {
     if (by > 0) this.#lanes.set(lane, part);
     else this.#lanes.delete(lane);
-    this.#dirty.add(interestKeyToText({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
+    this.#dirty.add(interestKeyToString({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
   }
 
   #changeExact(topic: string, by: 1 | -1): void {
@@ -201,7 +201,7 @@ export class InterestWriter {
     const count = (this.#exact.get(topic) ?? 0) + by;
     if (count > 0) this.#exact.set(topic, count);
     else this.#exact.delete(topic);
-    this.#dirty.add(interestKeyToText({ kind: 'events', pattern: topic }));
+    this.#dirty.add(interestKeyToString({ kind: 'events', pattern: topic }));
     if (this.#exact.size > this.#exactRowsMax) this.#beginHashing();
   }
 
@@ -209,7 +209,7 @@ export class InterestWriter {
     this.#isHashed = true;
     for (const [topic, count] of this.#exact) {
       this.#hashExact(topic, count);
-      this.#dirty.add(interestKeyToText({ kind: 'events', pattern: topic }));
+      this.#dirty.add(interestKeyToString({ kind: 'events', pattern: topic }));
     }
     this.#exact.clear();
   }
@@ -220,7 +220,7 @@ export class InterestWriter {
   }
 
   #changeHash(row: InterestKey, hash: number, by: number): void {
-    const key = interestKeyToText(row);
+    const key = interestKeyToString(row);
     const set = this.#sets.get(key) ?? new Map<number, number>();
     const before = set.get(hash | 0) ?? 0;
     const count = before + by;
@@ -236,7 +236,7 @@ export class InterestWriter {
     const { group } = part.options;
     if (group === undefined) {
       changeCount(this.#plain, key, by);
-      if (part.options.has !== undefined) changeCount(this.#unsure, key, by);
+      if (part.options.has !== undefined) changeCount(this.#partial, key, by);
       if (part.options.awaited !== undefined && part.options.id !== undefined) this.#changeId(key, part.options.id, by);
     } else {
       const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
@@ -255,10 +255,10 @@ export class InterestWriter {
   }
 
   #flushLater(): void {
-    if (this.#isFlushing) return;
-    this.#isFlushing = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#clock.afterTurn(() => {
-      this.#isFlushing = false;
+      this.#isFlushScheduled = false;
       this.flush();
     });
   }
@@ -285,7 +285,7 @@ export class InterestWriter {
     const groups = this.#findGroups(key, row);
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);
-    const isUnsure = isPlain && this.#unsure.get(key) === (this.#plain.get(key) ?? 0);
+    const isUnsure = isPlain && this.#partial.get(key) === (this.#plain.get(key) ?? 0);
     const ids = isExact ? undefined : this.#findIds(key);
     if (groups !== undefined || isUnsure || ids !== undefined) {
       const own = Array.from(groups ?? [], toGroupInterest);

@@ -9,7 +9,7 @@ import { streamErrorCodes, type IncomingStream, type StreamSink } from '../../li
 import type { BusCore } from '../bus-core.js';
 import type { BusMetrics } from '../bus-metrics.js';
 import type { Deliverer } from './deliverer.js';
-import { type ArrivedEvent, InLane } from '../lanes/in-lane.js';
+import { type ReceivedEvent, InLane } from '../lanes/in-lane.js';
 import { LaneFeed } from './lane-feed.js';
 import { readHello } from '../lanes/lane-hello.js';
 import type { Peer } from './peer.js';
@@ -69,8 +69,8 @@ export class LaneAcceptor {
     const host = {
       clock,
       slices: this.#slices,
-      decodeAhead: (event: ArrivedEvent) => deliverer.decodeAhead(peer, lossless, event),
-      onEvent: (event: ArrivedEvent) => deliverer.deliver(peer, lossless, event),
+      decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, lossless, event),
+      onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, lossless, event),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
       onMalformed: () => this.#deps.onMalformed(peer),
       onError: (error: unknown) => this.#onError(peer, error),

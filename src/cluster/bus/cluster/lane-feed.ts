@@ -49,7 +49,7 @@ export class LaneFeed {
     for (let isOver = this.#granted.size === 0; !isOver;) {
       isOver = true;
       for (const [lane, granted] of this.#granted) {
-        if (granted >= grantedMax || !this.#hasPlace(granted)) continue;
+        if (granted >= grantedMax || !this.#canGrant(granted)) continue;
         this.#subscriber.state.reserved += this.#batchMax;
         if (granted === 0) this.#subscriber.state.laneCapacityWithheld -= this.#batchMax;
         // Moves the lane to the end, so that others come first next time.
@@ -78,7 +78,7 @@ export class LaneFeed {
    * Checks whether a lane can get credit for another frame. Its first frame uses the lane's own space. Further frames
    * need shared space, which excludes that of lanes without credit.
    */
-  #hasPlace(granted: number): boolean {
+  #canGrant(granted: number): boolean {
     const { capacity, state } = this.#subscriber;
     const { reserved, laneCapacity, laneCapacityWithheld } = state;
     if (granted === 0) return capacity >= this.#batchMax;

@@ -19,19 +19,19 @@ export function whenLinked({ clock, links, membership }: LinkWaitDeps, done: () 
     done();
     return () => undefined;
   }
-  const ends: Unlisten[] = [];
+  const cleanups: Unlisten[] = [];
   const end = (): void => {
-    for (const one of ends.splice(0)) one();
+    for (const one of cleanups.splice(0)) one();
   };
   const finish = (): void => {
-    if (ends.length === 0) return;
+    if (cleanups.length === 0) return;
     end();
     done();
   };
   const check = (): void => {
     if (allLinked(links, membership)) finish();
   };
-  ends.push(clock.setTimer(after(clock.now(), linkWaitMs), finish), links.listen(check), membership.listen(check));
+  cleanups.push(clock.setTimer(after(clock.now(), linkWaitMs), finish), links.listen(check), membership.listen(check));
   return end;
 }
 

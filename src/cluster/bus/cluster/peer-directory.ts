@@ -91,7 +91,7 @@ export class PeerDirectory {
     const peer = this.get(link.peer);
     if (peer === undefined) return;
     peer.link = link;
-    if (!peer.wasLinked) this.#setBasic(peer, !readsAll(this.#deps.codec, link));
+    if (!peer.wasLinked) this.#setBasic(peer, !supportsCodec(this.#deps.codec, link));
     peer.wasLinked = true;
     peer.retired = [];
     for (const lane of peer.outLanes()) lane.attach(link);
@@ -120,7 +120,7 @@ export class PeerDirectory {
     if (change.kind === 'removed') this.routes.remove(peer, change.key);
     else if (!this.routes.set(peer, change.key, change.value)) this.#deps.onMalformedRow(peer, change.key);
     const key = findInterestKey(change.key);
-    if (key?.kind === 'lane' || key?.kind === 'member') this.#fitLane(peer, change.key, key.lane);
+    if (key?.kind === 'lane' || key?.kind === 'member') this.#syncLane(peer, change.key, key.lane);
     const interest = peer.interest.get(change.key);
     if (interest?.kind === 'pattern' && interest.interest.groups.length > 0) {
       this.#deps.onGroups(peer, interest.interest.groups);
@@ -173,15 +173,15 @@ export class PeerDirectory {
   }
 
   /** Opens or retires the lane for a peer's lossless subscription, to match its interest row. */
-  #fitLane(peer: Peer, rowKey: string, key: string): void {
-    const want = peer.interest.get(rowKey);
+  #syncLane(peer: Peer, rowKey: string, key: string): void {
+    const row = peer.interest.get(rowKey);
     const lane = peer.ownLanes.get(key);
-    if (want?.kind !== 'lane') {
+    if (row?.kind !== 'lane') {
       if (lane !== undefined) retire(peer, lane);
       peer.ownLanes.delete(key);
       this.#deps.onCapacity();
     } else if (lane === undefined && peer.ownLanes.size < ownLanesMax) {
-      const opened = this.#createLane(peer.id, key, want.interest.batchMax);
+      const opened = this.#createLane(peer.id, key, row.interest.batchMax);
       peer.ownLanes.set(key, opened);
       if (peer.link !== undefined) opened.attach(peer.link);
     }
@@ -193,7 +193,7 @@ function retire(peer: Peer, lane: OutLane): void {
   peer.retired = [...peer.retired, lane].filter(({ inFlight }) => inFlight > 0);
 }
 
-function readsAll(codec: LaneCodec, { peer }: Link): boolean {
+function supportsCodec(codec: LaneCodec, { peer }: Link): boolean {
   return codec.capabilities.every((capability) => peer.capabilities.has(capability));
 }
 

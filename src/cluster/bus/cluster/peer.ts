@@ -4,14 +4,14 @@ import type { LaneInterest, PatternInterest } from '../machine/interest-row.js';
 import type { Link } from '../../link/api.js';
 import { noHeaders, type EventMetadata } from '../event.js';
 import { HandledReports } from '../lanes/handled-reports.js';
-import type { InLane, PeerVocabulary } from '../lanes/in-lane.js';
+import type { InLane, PeerDictionary } from '../lanes/in-lane.js';
 import type { LaneHello } from '../lanes/lane-hello.js';
 import type { OutLane } from '../lanes/out-lane.js';
 
 /** One epoch of another node, as the bus knows it: its lanes in both directions and its interest. */
 export class Peer {
   readonly id: NodeId;
-  readonly vocabulary: PeerVocabulary;
+  readonly vocabulary: PeerDictionary;
   /** The outgoing lane for all events except those for lossless subscriptions. */
   readonly shared: OutLane;
   /** The outgoing lanes for the peer's lossless subscriptions, by key. */
@@ -32,7 +32,7 @@ export class Peer {
   /** True if the peer's release is missing some capabilities of the codec. This never changes within an epoch. */
   isBasic = false;
 
-  constructor(id: NodeId, vocabulary: PeerVocabulary, shared: OutLane) {
+  constructor(id: NodeId, vocabulary: PeerDictionary, shared: OutLane) {
     this.id = id;
     this.vocabulary = vocabulary;
     this.shared = shared;

@@ -1,5 +1,5 @@
 /**
- * Carries bus requests between nodes. `askLink` is the requester's side, and `answerStream` the responder's.
+ * Carries bus requests between nodes. `sendRemoteRequest` is the requester's side, and `serveRequestStream` the responder's.
  *
  * A request is one RSocket request-stream: the metadata has the topic and options, the data has the value, and each
  * item is a response. RSocket credit provides backpressure, and the responding node enforces the deadline with its own
@@ -23,16 +23,21 @@ import {
   wireVersionMin,
 } from '../../../base/limits.js';
 import type { PayloadView } from '../../../base/payload-view.js';
-import { findTopicFault } from '../../../base/topic.js';
+import { findTopicError } from '../../../base/topic.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
 import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.js';
 import { takePackedPart } from '../../../io/codec/packed-parts.js';
 import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
 import { noHeaders } from '../event.js';
-import { answerCredit, noAnswers, type AnswerSink, type AnswerSource, type BusRequest } from '../answers.js';
+import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../answers.js';
 
 /** Sends a request to another node, and passes its responses to `sink`. */
-export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: AnswerSink): AnswerSource {
+export function sendRemoteRequest(
+  link: Link,
+  host: CodecHost,
+  request: BusRequest,
+  sink: ResponseSink,
+): ResponseSource {
   const { clock, codec } = host;
   const metadata = writeRequest(request, link.peer.wireVersion);
   let data: Uint8Array;
@@ -42,7 +47,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
   } catch (error) {
     // Fail only this target: local responders can still respond.
     sink.onEnd(ClusterError.from(error, 'invalid-value'));
-    return noAnswers;
+    return noResponses;
   }
   /** Created at the first large response. All later responses go through it, to keep their order. */
   let queue: LongValueQueue | undefined;
@@ -59,7 +64,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
       interaction: 'stream',
       metadata,
       data,
-      credit: answerCredit,
+      credit: responseCredit,
     },
     {
       onNext: (payload) => {
@@ -72,7 +77,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
         }
       },
       onComplete: () => end(),
-      onFail: (fault) => end(toError(fault, link.peer.name)),
+      onFail: (failure) => end(toError(failure, link.peer.name)),
       onCredit: () => undefined,
       onCancel: () => undefined,
     },
@@ -80,7 +85,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
   if (typeof stream === 'string') {
     const why = stream === 'down' ? 'its link is down' : 'its link has no free stream';
     sink.onEnd(new ClusterError('not-executed', `${link.peer.name} was not asked: ${why}`));
-    return noAnswers;
+    return noResponses;
   }
   const cancel = (): void => {
     queue?.close();
@@ -95,15 +100,15 @@ export interface CodecHost {
   readonly codec: LaneCodec;
 }
 
-export interface AnswerHost extends CodecHost {
+export interface ResponderHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
   /** Passes a request to the responders of this node. */
-  serve(request: BusRequest, source: string, sink: AnswerSink): AnswerSource;
+  serve(request: BusRequest, source: string, sink: ResponseSink): ResponseSource;
 }
 
 /** Serves a request from a peer. */
-export function answerStream(host: AnswerHost, incoming: IncomingStream): StreamSink {
+export function serveRequestStream(host: ResponderHost, incoming: IncomingStream): StreamSink {
   const { stream, payload } = incoming;
   const source = stream.link.peer.name;
   const refuse = (): StreamSink => {
@@ -114,7 +119,7 @@ export function answerStream(host: AnswerHost, incoming: IncomingStream): Stream
   const head = readRequest(payload.metadata());
   if (head === undefined) return refuse();
   const begin = (value: unknown): StreamSink =>
-    new AnsweringStream(host, incoming, { request: { ...head, value }, source });
+    new ResponseStream(host, incoming, { request: { ...head, value }, source });
   if (isLongInput(payload, head.headers)) return beginLater(host, payload, begin, refuse);
   let value: unknown;
   try {
@@ -143,9 +148,9 @@ function beginLater(
     onNext: () => undefined,
     onComplete: () => undefined,
     onCredit: () => sink.onCredit(),
-    onFail: (fault) => {
+    onFail: (failure) => {
       queue.close();
-      sink.onFail(fault);
+      sink.onFail(failure);
     },
     onCancel: () => {
       queue.close();
@@ -157,10 +162,10 @@ function beginLater(
 /**
  * Sends the responses to one remote request as credit allows. A few responses of each responder may wait for credit.
  */
-class AnsweringStream implements StreamSink {
-  readonly #host: AnswerHost;
+class ResponseStream implements StreamSink {
+  readonly #host: ResponderHost;
   readonly #stream: IncomingStream['stream'];
-  readonly #source: AnswerSource;
+  readonly #source: ResponseSource;
   /** Encoded responses that are waiting for credit. */
   readonly #waiting: Uint8Array[] = [];
   readonly #cancelTimer: () => void;
@@ -169,13 +174,13 @@ class AnsweringStream implements StreamSink {
   /** The outcome of the responders. It is sent after the responses in `#waiting`. */
   #ended: { readonly error: ClusterError | undefined } | undefined;
 
-  constructor(host: AnswerHost, incoming: IncomingStream, asked: { request: BusRequest; source: string }) {
+  constructor(host: ResponderHost, incoming: IncomingStream, received: { request: BusRequest; source: string }) {
     this.#host = host;
     this.#stream = incoming.stream;
     const { clock } = host;
-    this.#cancelTimer = clock.setTimer(after(clock.now(), asked.request.timeoutMs), () => this.#timeOut());
+    this.#cancelTimer = clock.setTimer(after(clock.now(), received.request.timeoutMs), () => this.#timeOut());
     // This comes last, because the request can end synchronously if it has no responder.
-    this.#source = this.#ask(asked.request, asked.source);
+    this.#source = this.#dispatch(received.request, received.source);
   }
 
   onNext(): void {
@@ -198,20 +203,20 @@ class AnsweringStream implements StreamSink {
     this.#stop();
   }
 
-  #ask(request: BusRequest, source: string): AnswerSource {
+  #dispatch(request: BusRequest, source: string): ResponseSource {
     const end = (error: ClusterError | undefined): void => {
       this.#ended ??= { error };
       this.#pump();
     };
     try {
-      return this.#host.serve(request, source, { onResponse: (value) => this.#answer(value), onEnd: end });
+      return this.#host.serve(request, source, { onResponse: (value) => this.#queueResponse(value), onEnd: end });
     } catch (error) {
       end(ClusterError.from(error, 'internal'));
-      return noAnswers;
+      return noResponses;
     }
   }
 
-  #answer(value: unknown): void {
+  #queueResponse(value: unknown): void {
     if (this.#isOver) return;
     try {
       const data = takePackedPart(value) ?? this.#host.codec.encode(value);
@@ -269,12 +274,12 @@ function assertFits(link: Link, what: string, bytes: number): void {
 
 const flagPlain = 1;
 /** Marks a probe. It is sent only to nodes whose interest row has `isUnsure`, so earlier releases never get it. */
-const flagQuestion = 2;
+const flagProbe = 2;
 
 function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
   const writer = new ByteWriter(128);
   writer.u8(wireVersion);
-  writer.u8((request.plain ? flagPlain : 0) | (request.isQuestion === true ? flagQuestion : 0));
+  writer.u8((request.plain ? flagPlain : 0) | (request.isQuestion === true ? flagProbe : 0));
   writer.text(request.topic);
   writer.varint(Math.max(0, Math.ceil(request.timeoutMs)));
   writer.varint(request.groups.length);
@@ -306,10 +311,10 @@ function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefine
   for (let index = 0; index < Math.min(headerCount, headersMax) && reader.ok; index += 1) {
     headers.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
   }
-  if (!reader.ok || version < wireVersionMin || findTopicFault(topic) !== undefined) return undefined;
+  if (!reader.ok || version < wireVersionMin || findTopicError(topic) !== undefined) return undefined;
   const plain = (flags & flagPlain) !== 0;
   const request = { topic, headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
-  return (flags & flagQuestion) === 0 ? request : { ...request, isQuestion: true };
+  return (flags & flagProbe) === 0 ? request : { ...request, isQuestion: true };
 }
 
 /** Upper bound for the timeout of a request from another node. */
@@ -323,12 +328,12 @@ function errorCodeOf(error: ClusterError): number {
   return refusals.has(error.code) ? streamErrorCodes.rejected : streamErrorCodes.applicationError;
 }
 
-function toError(fault: StreamFault, node: string): ClusterError {
-  if (fault.kind === 'link') {
-    return fault.written
-      ? new ClusterError('link-lost', `the link to ${node} ended (${fault.reason}) before it answered`, { node })
-      : new ClusterError('not-executed', `the link to ${node} ended (${fault.reason}) before it was asked`, { node });
+function toError(failure: StreamFault, node: string): ClusterError {
+  if (failure.kind === 'link') {
+    return failure.written
+      ? new ClusterError('link-lost', `the link to ${node} ended (${failure.reason}) before it answered`, { node })
+      : new ClusterError('not-executed', `the link to ${node} ended (${failure.reason}) before it was asked`, { node });
   }
-  const ran = fault.code !== streamErrorCodes.rejected && fault.code !== streamErrorCodes.invalid;
-  return readErrorBody({ data: fault.data, node, ran, code: ran ? 'remote' : 'not-executed' });
+  const ran = failure.code !== streamErrorCodes.rejected && failure.code !== streamErrorCodes.invalid;
+  return readErrorBody({ data: failure.data, node, ran, code: ran ? 'remote' : 'not-executed' });
 }

@@ -37,14 +37,16 @@ export function withoutBypassed(
   bypassed: readonly string[] | undefined,
 ): Pick<PeerRoute, 'peers' | 'lanes'> {
   if (bypassed === undefined) return route;
-  const peers = route.peers.filter((peer) => route.wants.some((want) => want.peer === peer && isLeft(want, bypassed)));
+  const peers = route.peers.filter((peer) =>
+    route.wants.some((row) => row.peer === peer && hasRemainingSubscription(row, bypassed)),
+  );
   return { peers, lanes: route.lanes };
 }
 
 /** Checks whether a row includes an ungrouped subscription on the shared lane that is not bypassed. */
-function isLeft(want: PeerInterest, bypassed: readonly string[]): boolean {
-  if (want.kind !== 'pattern') return want.kind !== 'lane';
-  const { plain, ids } = want.interest;
+function hasRemainingSubscription(row: PeerInterest, bypassed: readonly string[]): boolean {
+  if (row.kind !== 'pattern') return row.kind !== 'lane';
+  const { plain, ids } = row.interest;
   return plain > 0 && (ids === undefined || ids.some((id) => !bypassed.includes(id)));
 }
 
@@ -69,7 +71,7 @@ export class Routes {
   /** Called when rows change. */
   onChange: (() => void) | undefined;
   readonly #events = new TopicTrie<PeerInterest, PeerRoute>(buildRoute);
-  readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((wants) => wants);
+  readonly #requests = new TopicTrie<PeerInterest, readonly PeerInterest[]>((rows) => rows);
   /** The value of the last pattern row that was read, and its decoded form. */
   #readValue: Uint8Array | undefined;
   #readInterest: PatternInterest | undefined;
@@ -85,13 +87,13 @@ export class Routes {
   findResponders(topic: string): readonly RemoteResponder[] {
     if (this.#requests.size === 0) return [];
     const responders = new Map<Peer, { plain: number; isUnsure: boolean; groups: RouteGroup[] }>();
-    for (const want of this.#requests.find(topic).match) {
-      if (want.kind !== 'pattern' || want.peer.link === undefined) continue;
-      const held = responders.get(want.peer) ?? { plain: 0, isUnsure: true, groups: [] };
-      responders.set(want.peer, held);
-      held.plain += want.interest.plain;
-      if (want.interest.plain > 0 && want.interest.isUnsure !== true) held.isUnsure = false;
-      for (const group of want.interest.groups) addResponderGroup(held.groups, want.peer, group);
+    for (const row of this.#requests.find(topic).match) {
+      if (row.kind !== 'pattern' || row.peer.link === undefined) continue;
+      const held = responders.get(row.peer) ?? { plain: 0, isUnsure: true, groups: [] };
+      responders.set(row.peer, held);
+      held.plain += row.interest.plain;
+      if (row.interest.plain > 0 && row.interest.isUnsure !== true) held.isUnsure = false;
+      for (const group of row.interest.groups) addResponderGroup(held.groups, row.peer, group);
     }
     return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, isSuspect: peer.isSuspect, ...held }));
   }
@@ -107,12 +109,12 @@ export class Routes {
       this.#setBucket(peer, key, hashes);
       return hashes !== undefined;
     }
-    const want = this.#toWant(peer, key, value);
-    if (want === undefined) return false;
-    peer.interest.set(keyText, want);
-    const patterns = patternsOf(want);
-    for (const pattern of patterns) this.#trieOf(key).add(pattern, want);
-    if (key.kind !== 'requests') this.followers?.set(want, patterns);
+    const row = this.#parseRow(peer, key, value);
+    if (row === undefined) return false;
+    peer.interest.set(keyText, row);
+    const patterns = patternsOf(row);
+    for (const pattern of patterns) this.#trieOf(key).add(pattern, row);
+    if (key.kind !== 'requests') this.followers?.set(row, patterns);
     return true;
   }
 
@@ -123,20 +125,20 @@ export class Routes {
       this.#setBucket(peer, key, undefined);
       return;
     }
-    const want = peer.interest.get(keyText);
-    if (want === undefined || key === undefined) return;
+    const row = peer.interest.get(keyText);
+    if (row === undefined || key === undefined) return;
     peer.interest.delete(keyText);
-    this.followers?.delete(want);
-    for (const pattern of patternsOf(want)) this.#trieOf(key).remove(pattern, want);
+    this.followers?.delete(row);
+    for (const pattern of patternsOf(row)) this.#trieOf(key).remove(pattern, row);
   }
 
   /** Removes all rows of a peer. */
   clear(peer: Peer): void {
     this.onChange?.();
-    for (const [key, want] of peer.interest) {
+    for (const [key, row] of peer.interest) {
       const trie = findInterestKey(key)?.kind === 'requests' ? this.#requests : this.#events;
-      for (const pattern of patternsOf(want)) trie.remove(pattern, want);
-      this.followers?.delete(want);
+      for (const pattern of patternsOf(row)) trie.remove(pattern, row);
+      this.followers?.delete(row);
     }
     peer.interest.clear();
   }
@@ -145,7 +147,7 @@ export class Routes {
     return key.kind === 'requests' ? this.#requests : this.#events;
   }
 
-  #toWant(peer: Peer, key: Exclude<InterestKey, BucketKey>, value: Uint8Array): PeerInterest | undefined {
+  #parseRow(peer: Peer, key: Exclude<InterestKey, BucketKey>, value: Uint8Array): PeerInterest | undefined {
     if (key.kind === 'lane' || key.kind === 'member') {
       const interest = readLaneInterest(value);
       const isMember = interest?.group !== undefined;
@@ -166,20 +168,20 @@ export class Routes {
    */
   #setBucket(peer: Peer, key: BucketKey, hashes: readonly number[] | undefined): void {
     const { text, index } = key.kind === 'hashed' ? wholeTopic : { text: key.pattern, index: key.index };
-    const wantKey = `x ${index} ${text}`;
-    let want = peer.interest.get(wantKey);
-    if (want === undefined) {
+    const rowKey = `x ${index} ${text}`;
+    let row = peer.interest.get(rowKey);
+    if (row === undefined) {
       if (hashes === undefined) return;
-      want = { kind: 'values', peer, text, index, buckets: new Map() };
-      peer.interest.set(wantKey, want);
-      for (const pattern of patternsOf(want)) this.#events.add(pattern, want);
+      row = { kind: 'values', peer, text, index, buckets: new Map() };
+      peer.interest.set(rowKey, row);
+      for (const pattern of patternsOf(row)) this.#events.add(pattern, row);
     }
-    if (want.kind !== 'values') return;
-    if (hashes === undefined) want.buckets.delete(key.bucket);
-    else want.buckets.set(key.bucket, Uint32Array.from(hashes));
-    if (want.buckets.size === 0) {
-      peer.interest.delete(wantKey);
-      for (const pattern of patternsOf(want)) this.#events.remove(pattern, want);
+    if (row.kind !== 'values') return;
+    if (hashes === undefined) row.buckets.delete(key.bucket);
+    else row.buckets.set(key.bucket, Uint32Array.from(hashes));
+    if (row.buckets.size === 0) {
+      peer.interest.delete(rowKey);
+      for (const pattern of patternsOf(row)) this.#events.remove(pattern, row);
     }
     this.#events.invalidate();
   }
@@ -197,7 +199,7 @@ export class PeerMember implements RouteMember {
   readonly order: number;
   readonly members: number;
   readonly lanes: readonly RouteLane[];
-  readonly #isAnyEnough: boolean;
+  readonly #isFreeStrategy: boolean;
 
   constructor(peer: Peer, { order, members, strategy }: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
     this.peer = peer;
@@ -206,7 +208,7 @@ export class PeerMember implements RouteMember {
     this.order = order;
     this.members = members;
     this.lanes = lanes;
-    this.#isAnyEnough = isFreeStrategy(strategy);
+    this.#isFreeStrategy = isFreeStrategy(strategy);
   }
 
   get inFlight(): number {
@@ -216,7 +218,7 @@ export class PeerMember implements RouteMember {
 
   get hasCapacity(): boolean {
     if (this.lanes.length === 0) return this.peer.shared.hasCapacity;
-    return this.#isAnyEnough ? this.lanes.some(laneHasCapacity) : this.lanes.every(laneHasCapacity);
+    return this.#isFreeStrategy ? this.lanes.some(laneHasCapacity) : this.lanes.every(laneHasCapacity);
   }
 
   get usable(): boolean {
@@ -254,9 +256,9 @@ function laneHasCapacity(lane: RouteLane): boolean {
 /** Throws `group-conflict` when a peer uses another strategy for the group. */
 export function assertGroupStrategy(peers: Iterable<Peer>, name: string, strategy: CurrentGroupStrategy): void {
   for (const peer of peers) {
-    for (const want of peer.interest.values()) {
-      if (want.kind !== 'pattern') continue;
-      const other = want.interest.groups.find((group) => group.name === name);
+    for (const row of peer.interest.values()) {
+      if (row.kind !== 'pattern') continue;
+      const other = row.interest.groups.find((group) => group.name === name);
       if (other === undefined || other.strategy === strategy) continue;
       const text = `group ${name} has strategy ${other.strategy} at ${peer.id.name}, not ${strategy}`;
       throw new ClusterError('group-conflict', text);
@@ -275,23 +277,23 @@ const emptyRoute: PeerRoute = {
   number: 0,
 };
 
-function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): PeerRoute {
-  const asking = topic !== undefined && isNoteTopic(topic) ? wants.filter(asksForNotes) : wants;
-  const matching = topic === undefined ? asking : asking.filter((want) => isWanted(want, topic));
+function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): PeerRoute {
+  const eligible = topic !== undefined && isNoteTopic(topic) ? rows.filter(subscribesToNotes) : rows;
+  const matching = topic === undefined ? eligible : eligible.filter((row) => matchesHashes(row, topic));
   if (matching.length === 0) return emptyRoute;
   const peers = new Set<Peer>();
   const lanes: { peer: Peer; key: string }[] = [];
   const groups = new Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>();
   const memberLanes: { peer: Peer; group: string; lane: RouteLane }[] = [];
-  for (const want of matching) {
-    if (want.kind === 'lane') {
-      const { peer, key, interest } = want;
+  for (const row of matching) {
+    if (row.kind === 'lane') {
+      const { peer, key, interest } = row;
       if (interest.group === undefined) lanes.push({ peer, key });
       else memberLanes.push({ peer, group: interest.group, lane: new MemberLane(peer, key) });
-    } else if (want.kind !== 'pattern') peers.add(want.peer);
+    } else if (row.kind !== 'pattern') peers.add(row.peer);
     else {
-      if (want.interest.plain > 0) peers.add(want.peer);
-      for (const group of want.interest.groups) addMember(groups, want.peer, group);
+      if (row.interest.plain > 0) peers.add(row.peer);
+      for (const group of row.interest.groups) addMember(groups, row.peer, group);
     }
   }
   if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
@@ -323,16 +325,16 @@ function buildRoute(wants: readonly PeerInterest[], topic: string | undefined): 
  * Checks whether a row may receive the notes for a history. The sender filters, because a node of an earlier release
  * would deliver them to a subscriber of all topics.
  */
-function asksForNotes(want: PeerInterest): boolean {
-  if (want.kind === 'lane') return want.interest.patterns.some((text) => namesNotes(text));
-  return want.kind === 'values' || namesNotes(want.text);
+function subscribesToNotes(row: PeerInterest): boolean {
+  if (row.kind === 'lane') return row.interest.patterns.some((text) => namesNotes(text));
+  return row.kind === 'values' || namesNotes(row.text);
 }
 
 /** Checks a topic against the hashes of a row, whose pattern alone matches too much. */
-function isWanted(want: PeerInterest, topic: string): boolean {
-  if (want.kind !== 'values') return true;
-  const hash = hashText(want.index < 0 ? topic : (topicToSegments(topic)[want.index] ?? ''));
-  return want.buckets.get(bucketOf(hash))?.includes(hash) === true;
+function matchesHashes(row: PeerInterest, topic: string): boolean {
+  if (row.kind !== 'values') return true;
+  const hash = hashText(row.index < 0 ? topic : (topicToSegments(topic)[row.index] ?? ''));
+  return row.buckets.get(bucketOf(hash))?.includes(hash) === true;
 }
 
 function addMember(
@@ -356,9 +358,9 @@ function addResponderGroup(groups: RouteGroup[], peer: Peer, group: GroupInteres
 }
 
 /** The parsed patterns of a row; a malformed pattern matches nothing. */
-function patternsOf(want: PeerInterest): readonly TopicPattern[] {
-  const texts = want.kind === 'lane' ? want.interest.patterns : [want.text];
-  return texts.flatMap((text) => {
+function patternsOf(row: PeerInterest): readonly TopicPattern[] {
+  const strings = row.kind === 'lane' ? row.interest.patterns : [row.text];
+  return strings.flatMap((text) => {
     try {
       return parsePattern(text);
     } catch {

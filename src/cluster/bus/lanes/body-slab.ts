@@ -1,4 +1,4 @@
-import { ByteWriter, keptBytesMax } from '../../../base/bytes.js';
+import { ByteWriter, retainedBytesMax } from '../../../base/bytes.js';
 
 /**
  * A slab allocator for encoded events that wait for their acknowledgement. Many events share one reference-counted
@@ -11,15 +11,15 @@ import { ByteWriter, keptBytesMax } from '../../../base/bytes.js';
 export class BodySlab {
   readonly #free = new FreeChunks();
   /** The chunk that still has space for events, unless it is lent out. */
-  #spare: OpenChunk | undefined;
+  #current: OpenChunk | undefined;
   #chunkBytes = chunkMinBytes;
   /** The expected size of the next event: the largest recent one, decreasing over time. */
-  #capacityBytes = capacityMinBytes;
+  #expectedBytes = capacityMinBytes;
 
   /** Lends a chunk, to which the caller appends. A nested call gets a different chunk. */
   take(): OpenChunk {
-    const spare = this.#spare;
-    this.#spare = undefined;
+    const spare = this.#current;
+    this.#current = undefined;
     return spare ?? this.#open();
   }
 
@@ -34,9 +34,9 @@ export class BodySlab {
     chunk.hold();
     // Do not adapt to an oversized chunk: each following event, however short, would get one of this size, and a lane
     // has space for only one. A link sends such a chunk by reference, so it is never released.
-    if (writer.buffer.length > keptBytesMax) return chunk;
-    if (eventBytes + headBytes > this.#capacityBytes) this.#fit(eventBytes + headBytes);
-    if (writer.buffer.length - writer.length >= this.#capacityBytes) this.#spare = open;
+    if (writer.buffer.length > retainedBytesMax) return chunk;
+    if (eventBytes + headBytes > this.#expectedBytes) this.#fit(eventBytes + headBytes);
+    if (writer.buffer.length - writer.length >= this.#expectedBytes) this.#current = open;
     else this.#close(chunk, eventBytes);
     return chunk;
   }
@@ -58,18 +58,21 @@ export class BodySlab {
   /** Closes a chunk to further events, and lowers the expected size. `eventBytes` is the size of its last event. */
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
-    if (this.#capacityBytes <= capacityMinBytes) return;
+    if (this.#expectedBytes <= capacityMinBytes) return;
     // Above `chunkMaxBytes` a chunk closes after a few short events, so a slow decrease would waste many long chunks.
-    const earlierBytes = this.#capacityBytes > chunkMaxBytes ? 0 : this.#capacityBytes * kept;
+    const earlierBytes = this.#expectedBytes > chunkMaxBytes ? 0 : this.#expectedBytes * decayFactor;
     this.#fit(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
   }
 
   #fit(expectedBytes: number): void {
     // Cap the size: `give` does not adapt on a larger chunk, so a larger size would never decrease.
-    const capacityBytes = Math.min(expectedBytes, keptBytesMax);
-    this.#capacityBytes = capacityBytes;
-    const wanted = Math.max(capacityBytes, Math.min(chunkMaxBytes, Math.max(chunkMinBytes, capacityBytes * eventsMin)));
-    this.#chunkBytes = Math.ceil(wanted / stepBytes) * stepBytes;
+    const capacityBytes = Math.min(expectedBytes, retainedBytesMax);
+    this.#expectedBytes = capacityBytes;
+    const targetBytes = Math.max(
+      capacityBytes,
+      Math.min(chunkMaxBytes, Math.max(chunkMinBytes, capacityBytes * eventsMin)),
+    );
+    this.#chunkBytes = Math.ceil(targetBytes / stepBytes) * stepBytes;
   }
 }
 
@@ -163,4 +166,4 @@ const capacityMinBytes = 512;
 /** Upper bound for the part of a record before its value. */
 const headBytes = 64;
 /** Factor by which the expected event size decays with each closed chunk. */
-const kept = 0.75;
+const decayFactor = 0.75;

@@ -1,4 +1,4 @@
-import { type ByteWriter, keptBytesMax } from '../../../base/bytes.js';
+import { type ByteWriter, retainedBytesMax } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
 import { eventBytesMax } from '../../../base/limits.js';
 import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
@@ -34,10 +34,12 @@ export class EventEncoder {
   }
 
   /** Encodes an event without options. Throws `invalid-value` and `too-large`. */
-  encodePlain(topic: string, kept: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
-    if (kept.number === 0) kept.number = this.#numbers.number(topic);
-    const event = this.#encodePlainBy(this.#values, topic, kept.number, value);
-    return withBasic ? { ...event, basic: this.#encodePlainBy(this.#basicValues, topic, kept.number, value) } : event;
+  encodePlain(topic: string, numbered: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
+    if (numbered.number === 0) numbered.number = this.#numbers.number(topic);
+    const event = this.#encodePlainBy(this.#values, topic, numbered.number, value);
+    return withBasic
+      ? { ...event, basic: this.#encodePlainBy(this.#basicValues, topic, numbered.number, value) }
+      : event;
   }
 
   /** Encodes any event. Throws `invalid-value` and `too-large`. */
@@ -130,7 +132,7 @@ function write(
   writer: ByteWriter,
 ): Uint8Array | undefined {
   const packed = values.takesPacked === true ? (given ?? (findKnownBytes(value) && packKnown(value))) : undefined;
-  if (packed !== undefined && packed.length > keptBytesMax) return packed;
+  if (packed !== undefined && packed.length > retainedBytesMax) return packed;
   if (packed !== undefined) writePacked(packed, writer);
   else if (values.encodeInto === undefined) writer.bytes(values.encode(value));
   else values.encodeInto(value, writer);

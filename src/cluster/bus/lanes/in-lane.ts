@@ -2,9 +2,9 @@ import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import { groupsWonMax, topicLengthMax } from '../../../base/limits.js';
 import { findBusTenant } from '../../../base/tenant-names.js';
-import { HeldWorks } from '../../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../../base/time/held-works.js';
 import type { Sliced, SliceQueue } from '../../../base/time/slices.js';
-import { findTopicFault } from '../../../base/topic.js';
+import { findTopicError } from '../../../base/topic.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 import {
   beginFrame,
@@ -30,7 +30,7 @@ import type { HandledReports } from './handled-reports.js';
 import { laneDeliveryWeight } from './lane-load.js';
 
 /** Decoding state that all incoming lanes of one peer share: the codec's definitions and the topics by id. */
-export interface PeerVocabulary {
+export interface PeerDictionary {
   readonly decoder: LaneDecoder;
   /**
    * True after a definition could not be read. Later definitions are ignored, so values that need them cannot be
@@ -41,7 +41,7 @@ export interface PeerVocabulary {
 }
 
 /** A received event whose value is still encoded. The bytes are only valid during the call. */
-export interface ArrivedEvent {
+export interface ReceivedEvent {
   readonly topic: string;
   readonly head: EventHead;
   /** Groups for which the publisher chose this node. */
@@ -65,12 +65,12 @@ export interface InLaneHost {
    * Decodes the value of the next event in time slices. Yields `undefined` if the event will not be delivered to
    * anyone.
    */
-  decodeAhead(event: ArrivedEvent): Sliced<DecodedValue | undefined>;
+  decodeAhead(event: ReceivedEvent): Sliced<DecodedValue | undefined>;
   /**
    * Delivers an event to local subscriptions. Returns a `handledCode`, or a barrier that opens when the handlers are
    * done.
    */
-  readonly onEvent: (event: ArrivedEvent) => Barrier | number;
+  readonly onEvent: (event: ReceivedEvent) => Barrier | number;
   onGap(lane: InLane, missing: MissingRange): void;
   /** The peer sent a frame or record that violates the protocol. The link should be closed. */
   onMalformed(lane: InLane): void;
@@ -104,11 +104,11 @@ export class InLane {
   readonly window: ReceiveWindow;
   readonly #host: InLaneHost;
   readonly #stream: Stream;
-  readonly #vocabulary: PeerVocabulary;
+  readonly #dictionary: PeerDictionary;
   readonly #reports: HandledReports;
   readonly #records: RecordEffects;
   /** Deferred frames, in order of arrival. */
-  readonly #held: HeldWorks;
+  readonly #deferred: OrderedTaskQueue;
   #cancelAck: CancelTimer | undefined;
   #ackDueAt: MonotonicMs | undefined;
   /** True if the current frame must be acknowledged as soon as it is processed. */
@@ -125,11 +125,11 @@ export class InLane {
   /** True if an acknowledgement is due but the stream has no credit. */
   #isAckWaiting = false;
   /** Response frames that wait for credit. */
-  readonly #waiting: Uint8Array[] = [];
+  readonly #pendingResponses: Uint8Array[] = [];
   /** Encoded `handled` records, buffered so that several share one frame. */
   readonly #results = new ByteWriter(64);
   /** True while a flush of `#results` is scheduled for the end of the turn. */
-  #isSendingLater = false;
+  #isFlushScheduled = false;
   #isOpen = true;
   /** Number of events received on this connection, excluding duplicates. */
   received = 0;
@@ -137,16 +137,16 @@ export class InLane {
   constructor(host: InLaneHost, setup: InLaneSetup) {
     this.#host = host;
     this.#deliveries = new TurnBudget(host.clock, laneTurnDeliveriesMax);
-    this.#held = new HeldWorks(host.slices);
+    this.#deferred = new OrderedTaskQueue(host.slices);
     this.key = setup.key;
     this.window = setup.window;
     this.#stream = setup.stream;
-    this.#vocabulary = setup.vocabulary;
+    this.#dictionary = setup.vocabulary;
     this.#reports = setup.reports;
     this.#records = {
       wireVersion: setup.stream.link.peer.wireVersion,
       record: (kind, bytes, start, end) => {
-        if (!this.#mustPause(kind)) return this.#record(kind, bytes, start, end);
+        if (!this.#mustPause(kind)) return this.#handleRecord(kind, bytes, start, end);
         this.#pausedAt = start;
         return false;
       },
@@ -160,12 +160,12 @@ export class InLane {
 
   /** True while received events are deferred to a later turn. */
   get hasDeferred(): boolean {
-    return !this.#held.isEmpty;
+    return !this.#deferred.isEmpty;
   }
 
   /** Delivers all deferred events synchronously. */
   deliverDeferred(): void {
-    this.#held.finish();
+    this.#deferred.finish();
   }
 
   /**
@@ -180,11 +180,11 @@ export class InLane {
     writer.u8(known ? 1 : 0);
     writer.varint(this.window.last);
     const body = writer.take();
-    this.#answer((frame) => writeRecord(frame, recordKind.resume, body));
+    this.#respond((frame) => writeRecord(frame, recordKind.resume, body));
     // The `resume` record acknowledges everything received so far.
     this.window.takeAck();
-    const again = this.#reports.attach(this.#report);
-    if (known && again.length > 0) this.#answer((frame) => writeReports(frame, again));
+    const resultsToResend = this.#reports.attach(this.#report);
+    if (known && resultsToResend.length > 0) this.#respond((frame) => writeReports(frame, resultsToResend));
     if (credit > 0) this.#stream.request(credit);
   }
 
@@ -199,10 +199,10 @@ export class InLane {
         if (!this.#isOpen) return;
         this.#unackedBytes += payload.dataLength;
         let from = 0;
-        if (payload.dataLength < longValueBytes && this.#held.isEmpty) {
-          const isSound = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records);
+        if (payload.dataLength < largeValueBytes && this.#deferred.isEmpty) {
+          const isWellFormed = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records);
           if (this.#pausedAt === undefined) {
-            this.#endFrame(isSound);
+            this.#endFrame(isWellFormed);
             onFrame();
             return;
           }
@@ -211,11 +211,11 @@ export class InLane {
         }
         // `Buffer.prototype.slice` would not copy.
         const bytes = payload.isOwned ? payload.data() : Uint8Array.prototype.slice.call(payload.data());
-        this.#held.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
+        this.#deferred.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
       },
       onComplete: () => {
         // The sender is stopping, and waits only a short time.
-        this.#held.finish();
+        this.#deferred.finish();
         this.#sendAck();
         // The sender treats the completion of this direction as the response to its `final` record, so pending results
         // go first.
@@ -238,7 +238,7 @@ export class InLane {
 
   /** Closes the lane. Deferred events are still delivered, because the sender may be gone and unable to resend them. */
   close(): void {
-    this.#held.finish();
+    this.#deferred.finish();
     this.#isOpen = false;
     this.#reports.detach(this.#report);
     this.#cancelAck?.();
@@ -263,17 +263,17 @@ export class InLane {
   *#readRecords(bytes: Uint8Array, from: number): Sliced<boolean> {
     const records: (readonly [kind: number, start: number, end: number])[] = [];
     const record: RecordEffects['record'] = (kind, _bytes, start, end) => records.push([kind, start, end]) > 0;
-    const isSound = readFrame(bytes, 0, bytes.length, { ...this.#records, record });
+    const isWellFormed = readFrame(bytes, 0, bytes.length, { ...this.#records, record });
     for (const [kind, start, end] of records) {
       if (start < from) continue;
       if (this.#mustPause(kind)) yield;
-      if (end - start >= longValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
+      if (end - start >= largeValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
         const event = this.#readEvent(kind, bytes, start, end);
         // The window does not count the event yet, so it is not acknowledged before it is delivered.
-        this.#event(event && { ...event, decoded: yield* this.#host.decodeAhead(event) });
-      } else if (!this.#record(kind, bytes, start, end)) return false;
+        this.#handleEvent(event && { ...event, decoded: yield* this.#host.decodeAhead(event) });
+      } else if (!this.#handleRecord(kind, bytes, start, end)) return false;
     }
-    return isSound;
+    return isWellFormed;
   }
 
   #mustPause(kind: number): boolean {
@@ -281,82 +281,82 @@ export class InLane {
   }
 
   /** Charges an event that goes to several groups to the delivery budget of this turn. */
-  #countGroups({ topic, won }: ArrivedEvent): void {
-    const isOfTenant = findBusTenant(topic) !== undefined;
+  #countGroups({ topic, won }: ReceivedEvent): void {
+    const hasTenant = findBusTenant(topic) !== undefined;
     // The tenant's publishers are throttled until this event is acknowledged.
-    if (isOfTenant) this.#ackNow = true;
+    if (hasTenant) this.#ackNow = true;
     else if (won.length < countedGroupsMin) return;
-    this.#deliveries.spend(won.length * (isOfTenant ? laneDeliveryWeight : 1));
+    this.#deliveries.spend(won.length * (hasTenant ? laneDeliveryWeight : 1));
   }
 
-  #endFrame(isSound: boolean): void {
-    if (!isSound) {
+  #endFrame(isWellFormed: boolean): void {
+    if (!isWellFormed) {
       this.#host.onMalformed(this);
       return;
     }
-    const isMuch = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
-    if (isMuch || this.#ackNow) this.#sendAck();
+    const isOverThreshold = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
+    if (isOverThreshold || this.#ackNow) this.#sendAck();
     else if (this.window.unacknowledged > 0) this.#ackLater();
   }
 
-  #record(kind: number, bytes: Uint8Array, start: number, end: number): boolean {
+  #handleRecord(kind: number, bytes: Uint8Array, start: number, end: number): boolean {
     if (kind === recordKind.event || kind === recordKind.won) {
-      this.#event(this.#readEvent(kind, bytes, start, end));
+      this.#handleEvent(this.#readEvent(kind, bytes, start, end));
       return true;
     }
     const reader = new ByteReader(bytes, start, end);
     const number = reader.varint();
     if (kind === recordKind.topic) {
       // Events that use a rejected topic are skipped when they arrive.
-      if (!this.#topic(number, reader.text(topicLengthMax * 3), reader.ok)) this.#host.onSkipped();
+      if (!this.#defineTopic(number, reader.text(topicLengthMax * 3), reader.ok)) this.#host.onSkipped();
       return true;
     }
-    if (kind === recordKind.definition) return this.#definition(number, reader);
+    if (kind === recordKind.definition) return this.#addDefinition(number, reader);
     if (!reader.ok) return false;
-    if (kind === recordKind.base && number > 0) this.#missing(this.window.base(number));
+    if (kind === recordKind.base && number > 0) this.#reportMissing(this.window.base(number));
     else if (kind === recordKind.final) {
-      this.#missing(this.window.final(number));
+      this.#reportMissing(this.window.final(number));
       this.#ackNow = true;
     }
     return true;
   }
 
-  #missing(range: MissingRange | undefined): void {
+  #reportMissing(range: MissingRange | undefined): void {
     if (range === undefined) return;
     // Like handlers, gap listeners must not inherit the `AsyncLocalStorage` stores of the connection.
-    createEmptyContext().runInAsyncScope(this.#tellGap, undefined, range);
+    createEmptyContext().runInAsyncScope(this.#notifyGap, undefined, range);
   }
 
-  readonly #tellGap = (range: MissingRange): void => this.#host.onGap(this, range);
+  readonly #notifyGap = (range: MissingRange): void => this.#host.onGap(this, range);
 
-  #topic(id: number, topic: string, isOk: boolean): boolean {
-    if (!isOk || id === 0 || id > topicNumbersMax || findTopicFault(topic) !== undefined) return false;
-    this.#vocabulary.topics.set(id, topic);
+  #defineTopic(id: number, topic: string, isOk: boolean): boolean {
+    if (!isOk || id === 0 || id > topicNumbersMax || findTopicError(topic) !== undefined) return false;
+    this.#dictionary.topics.set(id, topic);
     return true;
   }
 
-  #definition(index: number, reader: ByteReader): boolean {
-    const { decoder } = this.#vocabulary;
+  #addDefinition(index: number, reader: ByteReader): boolean {
+    const { decoder } = this.#dictionary;
     // The definition may already have arrived on another lane or an earlier connection.
-    if (index < decoder.definitionCount || this.#vocabulary.isBroken) return reader.ok;
+    if (index < decoder.definitionCount || this.#dictionary.isBroken) return reader.ok;
     if (index !== decoder.definitionCount || !reader.ok) return false;
     if (!decoder.define(reader.rest())) {
-      this.#vocabulary.isBroken = true;
+      this.#dictionary.isBroken = true;
       this.#host.onSkipped();
     }
     return true;
   }
 
   /** Returns `undefined` if the event cannot be read. */
-  #readEvent(kind: number, bytes: Uint8Array, start: number, end: number): ArrivedEvent | undefined {
+  #readEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
     const topic =
-      kind === recordKind.event ? this.#vocabulary.topics.get(findPlainTopicId(bytes, start, end)) : undefined;
+      kind === recordKind.event ? this.#dictionary.topics.get(findPlainTopicId(bytes, start, end)) : undefined;
     if (topic === undefined) return this.#readAnyEvent(kind, bytes, start, end);
     const valueStart = start + plainHeadBytes;
     return { topic, head: plainHead, won: noGroups, bytes, valueStart, valueEnd: end, decoded: undefined };
   }
 
-  #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ArrivedEvent | undefined {
+  #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
     const reader = new ByteReader(bytes, start, end);
     const won = kind === recordKind.won ? readWon(reader) : noGroups;
     const head = readEventHead(reader);
@@ -365,7 +365,7 @@ export class InLane {
     return { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
   }
 
-  #event(event: ArrivedEvent | undefined): void {
+  #handleEvent(event: ReceivedEvent | undefined): void {
     const number = this.window.event();
     if (number === undefined) return;
     this.received += 1;
@@ -384,14 +384,14 @@ export class InLane {
   }
 
   #topicOf(head: EventHead): string | undefined {
-    const topic = head.topicId === 0 ? head.topic : this.#vocabulary.topics.get(head.topicId);
-    return topic !== undefined && isSpelledOut(head) && findTopicFault(topic) !== undefined ? undefined : topic;
+    const topic = head.topicId === 0 ? head.topic : this.#dictionary.topics.get(head.topicId);
+    return topic !== undefined && hasInlineTopic(head) && findTopicError(topic) !== undefined ? undefined : topic;
   }
 
   /** Skips an event that cannot be read. Closing the link would not help: the sender would send the event again. */
   #skip(number: number): void {
     this.#host.onSkipped();
-    this.#missing({ from: number, to: number });
+    this.#reportMissing({ from: number, to: number });
     this.#ackNow = true;
     // Report a failure in case the sender waits for the handlers. If it does not, it ignores the result.
     this.#reportLater(number, handledCode.failed);
@@ -428,16 +428,16 @@ export class InLane {
   readonly #report = (number: number, code: number): void => {
     writeReport(this.#results, number, code);
     if (this.#results.length >= resultsBytes) this.#sendResults();
-    if (this.#isSendingLater) return;
-    this.#isSendingLater = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#host.clock.afterTurn(() => {
-      this.#isSendingLater = false;
+      this.#isFlushScheduled = false;
       this.#sendResults();
     });
   };
 
   #sendResults(): void {
-    if (this.#results.length > 0) this.#answer((frame) => this.#writeResults(frame));
+    if (this.#results.length > 0) this.#respond((frame) => this.#writeResults(frame));
   }
 
   #writeResults(frame: ByteWriter): void {
@@ -462,7 +462,7 @@ export class InLane {
     const number = this.window.takeAck();
     if (number === undefined) return;
     // Results go first, so that the acknowledgement does not confirm an event that a group lost.
-    this.#answer((frame) => {
+    this.#respond((frame) => {
       this.#writeResults(frame);
       writeNumberRecord(frame, recordKind.ack, number);
     });
@@ -472,25 +472,25 @@ export class InLane {
    * Queues a response frame, and sends queued frames in order as credit allows. Drops the frame if the lane is closed
    * or the queue is full.
    */
-  #answer(write: (frame: ByteWriter) => void): void {
-    if (!this.#isOpen || this.#waiting.length >= answersMax) {
+  #respond(write: (frame: ByteWriter) => void): void {
+    if (!this.#isOpen || this.#pendingResponses.length >= pendingResponsesMax) {
       this.#results.reset();
       return;
     }
     const frame = new ByteWriter(32);
     beginFrame(frame, this.#stream.link.peer.wireVersion);
     write(frame);
-    this.#waiting.push(frame.take());
+    this.#pendingResponses.push(frame.take());
     this.#drain();
   }
 
   #drain(): void {
     while (this.#isOpen && this.#stream.credit > 0) {
-      const frame = this.#waiting.shift();
+      const frame = this.#pendingResponses.shift();
       if (frame === undefined) break;
       this.#stream.next(emptyBytes, frame);
     }
-    if (this.#waiting.length === 0 && this.#isAckWaiting) this.#sendAck();
+    if (this.#pendingResponses.length === 0 && this.#isAckWaiting) this.#sendAck();
   }
 }
 
@@ -499,7 +499,7 @@ export interface InLaneSetup {
   readonly window: ReceiveWindow;
   readonly reports: HandledReports;
   readonly stream: Stream;
-  readonly vocabulary: PeerVocabulary;
+  readonly vocabulary: PeerDictionary;
 }
 
 /**
@@ -518,13 +518,13 @@ const countedGroupsMin = 16;
  * Size from which a frame is deferred and a value is decoded in time slices. Smaller values take the faster synchronous
  * path.
  */
-const longValueBytes = 262_144;
+const largeValueBytes = 262_144;
 
 /** Unacknowledged bytes that trigger an acknowledgement, so that the sender can reuse their memory soon. */
 const ackBytesMax = 524_288;
 
 /** Maximum response frames that wait for credit. Further ones are dropped, and their confirmations time out. */
-const answersMax = 1024;
+const pendingResponsesMax = 1024;
 
 /** Size at which buffered handler results are sent without waiting for the end of the turn. */
 const resultsBytes = 1024;
@@ -537,7 +537,7 @@ const writer = new ByteWriter(64);
  * True if the event carries its topic as a string that must be validated. A topic with an id was validated when it was
  * defined.
  */
-function isSpelledOut(head: EventHead): boolean {
+function hasInlineTopic(head: EventHead): boolean {
   return head.topicId === 0 && !head.broadcast;
 }
 

@@ -12,13 +12,13 @@ export class LaneConfirms {
   readonly #delivered = new PendingConfirms();
   readonly #handled = new PendingConfirms();
   /** The recipient shared by all events that are not addressed to a group. */
-  readonly #plainCopy: EventCopy;
+  readonly #plainRecipient: EventCopy;
   /** Highest sequence number already reported as refused. Prevents duplicate reports after a reconnect. */
   #refusedTo = 0;
 
   constructor(node: string) {
     this.#node = node;
-    this.#plainCopy = { node, won: [] };
+    this.#plainRecipient = { node, won: [] };
   }
 
   get size(): number {
@@ -33,14 +33,14 @@ export class LaneConfirms {
   /** Registers the confirmation of an event that was accepted with sequence number `number`. */
   add(number: number, confirming: ConfirmListener, won: readonly string[] | undefined): void {
     const pending = this.#levelOf(confirming);
-    const owed = { number, copy: this.#copy(won), confirming };
-    pending.push(owed);
-    confirming.whenOver(() => void pending.end(owed));
+    const entry = { number, copy: this.#recipientOf(won), confirming };
+    pending.push(entry);
+    confirming.whenOver(() => void pending.end(entry));
   }
 
   /** Settles as `unsent` the confirmation of an event that a new window did not accept. */
   refuse(confirming: ConfirmListener, won: readonly string[] | undefined): void {
-    confirming.settle(this.#copy(won), 'unsent');
+    confirming.settle(this.#recipientOf(won), 'unsent');
   }
 
   /** Handles the peer's acknowledgement of all events up to `number`. */
@@ -67,9 +67,9 @@ export class LaneConfirms {
   handled(number: number, code: number): boolean {
     // A refusal fails a confirmation of any level. It arrives before the acknowledgement that would confirm it.
     const pending = code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#handled;
-    const owed = pending?.find(number);
-    if (owed !== undefined) {
-      pending?.end(owed)?.settle(owed.copy, handledOutcome(code));
+    const entry = pending?.find(number);
+    if (entry !== undefined) {
+      pending?.end(entry)?.settle(entry.copy, handledOutcome(code));
       return false;
     }
     if (code !== handledCode.refused && code !== handledCode.partial) return false;
@@ -85,15 +85,15 @@ export class LaneConfirms {
   }
 
   /**
-   * Settles all confirmations because the window has ended. With `isKept`, those of never-sent events are only removed,
+   * Settles all confirmations because the window has ended. With `retainsUnsent`, those of never-sent events are only removed,
    * because the next window registers them again.
    */
-  end(neverSent: ReadonlySet<ConfirmListener | undefined>, isKept: boolean): void {
+  end(neverSent: ReadonlySet<ConfirmListener | undefined>, retainsUnsent: boolean): void {
     const all = this.#levels().flatMap((pending) => pending.takeAll());
     this.#refusedTo = 0;
-    for (const [confirming, copy] of all) {
+    for (const [confirming, recipient] of all) {
       const isUnsent = neverSent.has(confirming);
-      if (!isUnsent || !isKept) confirming.settle(copy, isUnsent ? 'unsent' : 'link-lost');
+      if (!isUnsent || !retainsUnsent) confirming.settle(recipient, isUnsent ? 'unsent' : 'link-lost');
     }
   }
 
@@ -106,8 +106,8 @@ export class LaneConfirms {
     return level === 'written' ? this.#written : this.#delivered;
   }
 
-  #copy(won: readonly string[] | undefined): EventCopy {
-    return won === undefined ? this.#plainCopy : { node: this.#node, won };
+  #recipientOf(won: readonly string[] | undefined): EventCopy {
+    return won === undefined ? this.#plainRecipient : { node: this.#node, won };
   }
 }
 
@@ -116,8 +116,8 @@ const confirmsMax = 65_536;
 
 /** Settles all confirmations up to `number`. Any that listeners add meanwhile have larger numbers. */
 function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {
-  for (let owed = pending.first(); owed !== undefined && owed.number <= number; owed = pending.first()) {
-    pending.end(owed)?.settle(owed.copy, outcome);
+  for (let entry = pending.first(); entry !== undefined && entry.number <= number; entry = pending.first()) {
+    pending.end(entry)?.settle(entry.copy, outcome);
   }
 }
 

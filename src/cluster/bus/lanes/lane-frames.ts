@@ -1,4 +1,4 @@
-import { ByteWriter, emptyBytes, keptBytesMax } from '../../../base/bytes.js';
+import { ByteWriter, emptyBytes, retainedBytesMax } from '../../../base/bytes.js';
 import { wireVersionMin } from '../../../base/limits.js';
 import { beginFrame, recordKind, writeNumberRecord, writeRecord } from '../machine/bus-frame.js';
 import type { SendWindow } from '../machine/send-window.js';
@@ -36,7 +36,7 @@ export class LaneFrames {
   /** Sends one frame of unsent events. Returns false if there is nothing to send. */
   writeEvents(stream: Stream): boolean {
     if (!this.#fill()) return false;
-    if (frameRun.length > keptBytesMax && stream.nextJoined !== undefined) {
+    if (frameRun.length > retainedBytesMax && stream.nextJoined !== undefined) {
       // Send a large event by reference: copying it for each peer would block the event loop.
       stream.nextJoined(frameWriter.take(), frameRun.take());
       return true;
@@ -80,7 +80,8 @@ export class LaneFrames {
   }
 
   #writeEvent(event: OutEvent, number: number, isFirst: boolean): void {
-    if (!this.#isKnown(event.topicId) || event.definitions > this.#definitionsSent) this.#introduce(event);
+    if (!this.#isTopicSent(event.topicId) || event.definitions > this.#definitionsSent)
+      this.#writeDictionaryEntries(event);
     if (isFirst || number !== this.lastAnnounced + 1) {
       frameRun.write();
       writeNumberRecord(frameWriter, recordKind.base, number);
@@ -94,13 +95,13 @@ export class LaneFrames {
       frameRun.add(event.bytes, event.bodyStart, event.end);
       // Flush now, so that no other record comes between the head and the body. A large event may stay in the run,
       // because it ends its frame.
-      if (frameRun.length <= keptBytesMax) frameRun.write();
+      if (frameRun.length <= retainedBytesMax) frameRun.write();
     }
     if (event.rest !== undefined) frameRun.add(event.rest, 0, event.rest.length);
     this.lastAnnounced = number;
   }
 
-  #isKnown(topicId: number): boolean {
+  #isTopicSent(topicId: number): boolean {
     return topicId === 0 || ((this.#topicsSent[topicId >>> 4] ?? 0) & (1 << (topicId & 15))) !== 0;
   }
 
@@ -108,7 +109,7 @@ export class LaneFrames {
    * Writes the definitions and the topic that the event needs and this connection has not sent yet. They may overtake
    * earlier events that are still in `frameRun`, which is harmless.
    */
-  #introduce(event: OutEvent): void {
+  #writeDictionaryEntries(event: OutEvent): void {
     while (this.#definitionsSent < event.definitions) {
       const definition = event.encoder.definition(this.#definitionsSent);
       bodyWriter.reset();
@@ -117,7 +118,7 @@ export class LaneFrames {
       writeRecord(frameWriter, recordKind.definition, bodyWriter.view());
       this.#definitionsSent += 1;
     }
-    if (this.#isKnown(event.topicId)) return;
+    if (this.#isTopicSent(event.topicId)) return;
     const word = event.topicId >>> 4;
     while (this.#topicsSent.length <= word) this.#topicsSent.push(0);
     this.#topicsSent[word] = (this.#topicsSent[word] ?? 0) | (1 << (event.topicId & 15));
@@ -179,7 +180,7 @@ class RecordRun {
 function sendFrame(stream: Stream, writer: ByteWriter): void {
   // Hand over the buffer of a large frame. Otherwise the link would copy it, and the writer would retain the memory
   // forever.
-  if (writer.length > keptBytesMax) stream.next(emptyBytes, writer.release(writerBytes));
+  if (writer.length > retainedBytesMax) stream.next(emptyBytes, writer.release(writerBytes));
   else if (stream.nextLent === undefined) stream.next(emptyBytes, writer.take());
   else stream.nextLent(writer.view());
 }

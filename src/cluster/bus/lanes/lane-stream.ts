@@ -11,8 +11,8 @@ export interface LaneStreamOwner {
   onCredit(): void;
   /** The peer has received everything up to the `final` record. */
   onFinished(): void;
-  /** The channel ended early. `fault` is set if the link or the peer ended it with an error. */
-  onLost(fault?: StreamFault): void;
+  /** The channel ended early. `failure` is set if the link or the peer ended it with an error. */
+  onLost(failure?: StreamFault): void;
 }
 
 /**
@@ -28,13 +28,13 @@ export class LaneStream implements StreamSink, RecordEffects {
   isFinalSent = false;
   #owner: LaneStreamOwner | undefined;
   /** Response frames received since credit was last granted. */
-  #taken = 0;
+  #consumedCredit = 0;
 
   constructor(owner: LaneStreamOwner, link: Link, metadata: Uint8Array) {
     this.#owner = owner;
     this.wireVersion = link.peer.wireVersion;
     const opened = link.open(
-      { kind: 'bus', interaction: 'channel', metadata, data: emptyBytes, credit: answerItems },
+      { kind: 'bus', interaction: 'channel', metadata, data: emptyBytes, credit: responseCredit },
       this,
     );
     this.channel = typeof opened === 'string' ? undefined : opened;
@@ -50,10 +50,10 @@ export class LaneStream implements StreamSink, RecordEffects {
     const owner = this.#owner;
     if (owner === undefined) return;
     if (!readFrame(bytes, dataStart, dataEnd, this)) owner.onMalformed();
-    this.#taken += 1;
-    if (this.#taken < answerItems / 2) return;
-    this.channel?.request(this.#taken);
-    this.#taken = 0;
+    this.#consumedCredit += 1;
+    if (this.#consumedCredit < responseCredit / 2) return;
+    this.channel?.request(this.#consumedCredit);
+    this.#consumedCredit = 0;
   }
 
   onComplete(): void {
@@ -61,8 +61,8 @@ export class LaneStream implements StreamSink, RecordEffects {
     else this.#owner?.onLost();
   }
 
-  onFail(fault: StreamFault): void {
-    this.#owner?.onLost(fault);
+  onFail(failure: StreamFault): void {
+    this.#owner?.onLost(failure);
   }
 
   onCredit(): void {
@@ -83,4 +83,4 @@ export class LaneStream implements StreamSink, RecordEffects {
 }
 
 /** Response frames that the peer may send before it needs new credit. Acknowledgements are small and infrequent. */
-const answerItems = 1024;
+const responseCredit = 1024;

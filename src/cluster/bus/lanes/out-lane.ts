@@ -1,4 +1,4 @@
-import { type ByteReader, keptBytesMax } from '../../../base/bytes.js';
+import { type ByteReader, retainedBytesMax } from '../../../base/bytes.js';
 import { after, type Clock } from '../../../base/clock.js';
 import { recordKind } from '../machine/bus-frame.js';
 import { ackEventsMax } from '../machine/receive-window.js';
@@ -85,7 +85,7 @@ export class OutLane implements LaneStreamOwner {
   /** True once the peer has responded on any connection. A peer that never did needs no `final` record. */
   #wasReady = false;
   /** True while a flush is scheduled for the end of the turn. */
-  #isFlushing = false;
+  #isFlushScheduled = false;
   /** True if `hasCapacity` returned false and `onCapacity` has not been called since. */
   #wasFull = false;
   /** The shared memory chunk that was last charged to the window. */
@@ -137,8 +137,8 @@ export class OutLane implements LaneStreamOwner {
    * True if another event may be sent. With more in flight than the window holds, some could not be resent after a lost
    * link. Events lost with an earlier connection do not count.
    */
-  #mayBeHeld(): boolean {
-    return this.#frames.lastAnnounced - this.#window.acked < Math.max(this.#options.window.eventsMax, unansweredMin);
+  #canSendMore(): boolean {
+    return this.#frames.lastAnnounced - this.#window.acked < Math.max(this.#options.window.eventsMax, inFlightLimitMin);
   }
 
   /**
@@ -149,8 +149,8 @@ export class OutLane implements LaneStreamOwner {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
     const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
     if (number !== undefined) event.chunk.hold();
-    if (event.later !== undefined) event.later(this.#flushWaiting);
-    else if (!this.#isFlushing) this.#flushLater();
+    if (event.later !== undefined) event.later(this.#requestFlush);
+    else if (!this.#isFlushScheduled) this.#flushLater();
     if (number === undefined) {
       this.dropped += 1;
       return false;
@@ -160,7 +160,7 @@ export class OutLane implements LaneStreamOwner {
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // Write early in a long turn, so that the link can send and the peer can read while this side keeps publishing.
-    if (this.#unsentBytes >= eagerBytes && this.#stream?.isReady === true) this.#writeFrames();
+    if (this.#unsentBytes >= eagerFlushBytes && this.#stream?.isReady === true) this.#writeFrames();
     return true;
   }
 
@@ -171,7 +171,7 @@ export class OutLane implements LaneStreamOwner {
   #bytesOf({ bytes, rest }: OutEvent): number {
     if (rest !== undefined) return entryBytes + bytes.length + rest.length;
     if (bytes === this.#chunk) return entryBytes;
-    if (bytes.length <= keptBytesMax) this.#chunk = bytes;
+    if (bytes.length <= retainedBytesMax) this.#chunk = bytes;
     return entryBytes + bytes.length;
   }
 
@@ -256,9 +256,10 @@ export class OutLane implements LaneStreamOwner {
     this.#phase = 'finished';
   }
 
-  onLost(fault?: StreamFault): void {
+  onLost(failure?: StreamFault): void {
     const wasReady = this.#stream?.isReady === true;
-    if (fault !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked) this.#stuck.ended(fault);
+    if (failure !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked)
+      this.#stuck.ended(failure);
     if (this.#phase === 'retired') {
       this.end();
       return;
@@ -303,12 +304,12 @@ export class OutLane implements LaneStreamOwner {
       const unknown = this.#window.resume(received);
       this.#confirms.delivered(this.#window.acked);
       if (unknown !== undefined) this.#host.onUnknown(this, unknown);
-      if (this.#stuck.isStuckAt(received)) this.#giveUp();
+      if (this.#stuck.isStuckAt(received)) this.#discardSent();
       this.#frames.lastAnnounced = received;
     } else if (this.#window.sent > 0) {
       // The peer no longer knows this window. Start a new one, so that events it may have received are not delivered
       // twice.
-      this.#renew();
+      this.#restartWindow();
       return;
     } else {
       this.#frames.lastAnnounced = 0;
@@ -319,14 +320,14 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /** Discards the sent but unacknowledged events of a stuck lane, and reports them as unknown. */
-  #giveUp(): void {
+  #discardSent(): void {
     const range = this.#window.discardSent();
     this.#confirms.lost(this.#window.sent);
     if (range !== undefined) this.#host.onUnknown(this, range);
   }
 
   /** Starts a new window on a new channel, carrying over the events that were never sent. */
-  #renew(): void {
+  #restartWindow(): void {
     const link = this.#link;
     this.#stream?.channel?.complete();
     let refused = 0;
@@ -342,17 +343,17 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `kept`, they are neither
+   * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `retainsUnsent`, they are neither
    * reported nor settled, so that the next window can take them.
    */
-  #abandon(kept = false): readonly OutEvent[] {
+  #abandon(retainsUnsent = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
     this.#load.settle(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.lastAnnounced = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);
-    if (unsent.length > 0 && !kept) this.#host.onUnsent(this, unsent.length);
-    this.#confirms.end(neverSent, kept);
+    if (unsent.length > 0 && !retainsUnsent) this.#host.onUnsent(this, unsent.length);
+    this.#confirms.end(neverSent, retainsUnsent);
     return unsent;
   }
 
@@ -362,15 +363,15 @@ export class OutLane implements LaneStreamOwner {
   }
 
   #flushLater(): void {
-    if (this.#isFlushing || this.#stream?.isReady !== true) return;
-    this.#isFlushing = true;
+    if (this.#isFlushScheduled || this.#stream?.isReady !== true) return;
+    this.#isFlushScheduled = true;
     this.#host.clock.afterTurn(this.#endTurn);
   }
 
-  readonly #flushWaiting = (): void => this.#flushLater();
+  readonly #requestFlush = (): void => this.#flushLater();
 
   readonly #endTurn = (): void => {
-    this.#isFlushing = false;
+    this.#isFlushScheduled = false;
     this.#flush();
   };
 
@@ -381,7 +382,7 @@ export class OutLane implements LaneStreamOwner {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;
-    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel)) {
+    while (channel.credit > 0 && this.#canSendMore() && this.#frames.writeEvents(channel)) {
       // Each call writes one frame.
     }
   }
@@ -413,12 +414,12 @@ function releaseChunk(event: OutEvent): void {
  * Number of unacknowledged events that may always be in flight, however small the window. The peer acknowledges a
  * quarter of them at a time.
  */
-const unansweredMin = 4 * ackEventsMax;
+const inFlightLimitMin = 4 * ackEventsMax;
 
 /**
  * Unsent bytes at which frames are written immediately. After two such frames, the link starts to send within the turn.
  */
-const eagerBytes = 8300;
+const eagerFlushBytes = 8300;
 
 /** Estimated memory overhead of a queued event, in addition to its encoded bytes. */
 const entryBytes = 64;

@@ -1,7 +1,7 @@
 import type { ConfirmListener, EventCopy } from '../outlet.js';
 
 /** A pending confirmation. `confirming` becomes `undefined` once it is settled or its publisher stops waiting. */
-export interface Owed {
+export interface PendingConfirm {
   readonly number: number;
   /** The recipient of the event: its node, and the groups for which that node was chosen. */
   readonly copy: EventCopy;
@@ -14,7 +14,7 @@ export interface Owed {
  * collections, which costs a third of the publisher's time.
  */
 export class PendingConfirms {
-  readonly #items: Owed[] = [];
+  readonly #items: PendingConfirm[] = [];
   /** All items before this index are closed. */
   #head = 0;
   #size = 0;
@@ -32,42 +32,42 @@ export class PendingConfirms {
   }
 
   /** Adds a confirmation. Its number MUST be larger than all others. */
-  push(owed: Owed): void {
+  push(entry: PendingConfirm): void {
     if (this.#items.length >= compactMin && this.#items.length >= this.#size * 2) this.#compact();
-    this.#items.push(owed);
+    this.#items.push(entry);
     this.#size += 1;
   }
 
   /** The oldest pending confirmation. */
-  first(): Owed | undefined {
-    let owed = this.#items[this.#head];
-    while (owed !== undefined && owed.confirming === undefined) {
+  first(): PendingConfirm | undefined {
+    let entry = this.#items[this.#head];
+    while (entry !== undefined && entry.confirming === undefined) {
       this.#head += 1;
-      owed = this.#items[this.#head];
+      entry = this.#items[this.#head];
     }
-    return owed;
+    return entry;
   }
 
   /** Finds the pending confirmation with this sequence number, by binary search. */
-  find(number: number): Owed | undefined {
+  find(number: number): PendingConfirm | undefined {
     let low = this.#head;
     let high = this.#items.length - 1;
     while (low <= high) {
       const middle = (low + high) >>> 1;
-      const owed = this.#items[middle];
-      if (owed === undefined) return undefined;
-      if (owed.number === number) return owed.confirming === undefined ? undefined : owed;
-      if (owed.number < number) low = middle + 1;
+      const entry = this.#items[middle];
+      if (entry === undefined) return undefined;
+      if (entry.number === number) return entry.confirming === undefined ? undefined : entry;
+      if (entry.number < number) low = middle + 1;
       else high = middle - 1;
     }
     return undefined;
   }
 
   /** Closes a confirmation. Returns its listener, or `undefined` if it was closed before. */
-  end(owed: Owed): ConfirmListener | undefined {
-    const { confirming } = owed;
+  end(entry: PendingConfirm): ConfirmListener | undefined {
+    const { confirming } = entry;
     if (confirming === undefined) return undefined;
-    owed.confirming = undefined;
+    entry.confirming = undefined;
     this.#size -= 1;
     return confirming;
   }
@@ -75,9 +75,9 @@ export class PendingConfirms {
   /** Closes all confirmations. Returns their listeners and recipients. */
   takeAll(): readonly (readonly [ConfirmListener, EventCopy])[] {
     const taken: (readonly [ConfirmListener, EventCopy])[] = [];
-    for (const owed of this.#items) {
-      const confirming = this.end(owed);
-      if (confirming !== undefined) taken.push([confirming, owed.copy]);
+    for (const entry of this.#items) {
+      const confirming = this.end(entry);
+      if (confirming !== undefined) taken.push([confirming, entry.copy]);
     }
     this.#items.length = 0;
     this.#head = 0;
@@ -86,14 +86,14 @@ export class PendingConfirms {
 
   /** Removes closed entries in place, so that no old array is left behind. */
   #compact(): void {
-    let kept = 0;
+    let liveCount = 0;
     for (let index = this.#head; index < this.#items.length; index += 1) {
-      const owed = this.#items[index];
-      if (owed?.confirming === undefined) continue;
-      this.#items[kept] = owed;
-      kept += 1;
+      const entry = this.#items[index];
+      if (entry?.confirming === undefined) continue;
+      this.#items[liveCount] = entry;
+      liveCount += 1;
     }
-    this.#items.length = kept;
+    this.#items.length = liveCount;
     this.#head = 0;
   }
 }

@@ -9,13 +9,13 @@ export class StuckWatch {
   /** Channels that the peer has aborted without progress in between. */
   #refusals = 0;
   /** Sequence number at which the previous channel resumed. */
-  #place = 0;
+  #lastReceived = 0;
 
   /**
    * Records that a channel failed with unacknowledged events. Only errors from the peer and protocol violations count.
    */
-  ended(fault: StreamFault): void {
-    if (fault.kind === 'remote' || fault.reason === 'protocol') this.#refusals += 1;
+  ended(failure: StreamFault): void {
+    if (failure.kind === 'remote' || failure.reason === 'protocol') this.#refusals += 1;
   }
 
   /**
@@ -23,8 +23,8 @@ export class StuckWatch {
    * discarded.
    */
   isStuckAt(received: number): boolean {
-    if (received !== this.#place) this.#refusals = Math.min(this.#refusals, 1);
-    this.#place = received;
+    if (received !== this.#lastReceived) this.#refusals = Math.min(this.#refusals, 1);
+    this.#lastReceived = received;
     if (this.#refusals < refusalsMax) return false;
     this.#refusals = 0;
     return true;

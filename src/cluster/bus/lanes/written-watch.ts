@@ -13,7 +13,7 @@ export class WrittenWatch {
   #link: Link | undefined;
   /** Highest sequence number passed to the link. */
   #sent = 0;
-  #isLooking = false;
+  #isCheckScheduled = false;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(clock: Clock, confirms: LaneConfirms) {
@@ -28,9 +28,9 @@ export class WrittenWatch {
   handedOver(link: Link, sent: number): void {
     this.#link = link;
     this.#sent = sent;
-    if (this.#isLooking || !this.#confirms.awaitsWritten(sent)) return;
-    this.#isLooking = true;
-    this.#clock.afterTurn(this.#look);
+    if (this.#isCheckScheduled || !this.#confirms.awaitsWritten(sent)) return;
+    this.#isCheckScheduled = true;
+    this.#clock.afterTurn(this.#check);
   }
 
   /** Stops polling because the link is down. */
@@ -40,20 +40,20 @@ export class WrittenWatch {
     this.#cancelTimer = undefined;
   }
 
-  readonly #look = (): void => {
-    this.#isLooking = false;
+  readonly #check = (): void => {
+    this.#isCheckScheduled = false;
     const link = this.#link;
     if (link === undefined || !this.#confirms.awaitsWritten(this.#sent)) return;
     // A link that has ended has an empty buffer too.
     if (link.up && link.bufferedBytes === 0) this.#confirms.written(this.#sent);
-    else this.#lookLater();
+    else this.#checkLater();
   };
 
-  #lookLater(): void {
+  #checkLater(): void {
     if (this.#cancelTimer !== undefined) return;
     this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), writtenCheckMs), () => {
       this.#cancelTimer = undefined;
-      this.#look();
+      this.#check();
     });
   }
 }

@@ -205,8 +205,8 @@ export function readHeaders(reader: ByteReader): Readonly<Record<string, string>
   if (count > headersMax) reader.fail();
   for (let index = 0; index < count && reader.ok; index += 1) {
     const name = reader.text(headersBytesMax);
-    const text = reader.text(headersBytesMax);
-    if (name !== '__proto__') headers[name] = text;
+    const value = reader.text(headersBytesMax);
+    if (name !== '__proto__') headers[name] = value;
   }
   return headers;
 }

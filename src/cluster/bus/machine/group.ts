@@ -36,10 +36,10 @@ export function chooseCandidate(
   random: Random,
 ): number {
   if (candidates.length <= 1) return candidates.length - 1;
-  if (strategy === 'oldest') return indexOfLeast(candidates, isOlder);
+  if (strategy === 'oldest') return indexOfMin(candidates, isOlder);
   if (strategy === 'by-key') return findRendezvous(key, candidates.map(nameOf));
-  if (strategy === 'least-pending') return indexOfLeast(candidates, isIdler, random.below(candidates.length));
-  return drawByMembers(candidates, random, findEligible(strategy, candidates));
+  if (strategy === 'least-pending') return indexOfMin(candidates, isLessLoaded, random.below(candidates.length));
+  return pickWeighted(candidates, random, findEligible(strategy, candidates));
 }
 
 /** True for strategies that may choose any member. */
@@ -61,7 +61,7 @@ function findEligible(
   return (candidate) => isFit(candidate) && (candidate.local || !localOnly);
 }
 
-function drawByMembers(
+function pickWeighted(
   candidates: readonly Candidate[],
   random: Random,
   isEligible: (candidate: Candidate) => boolean,
@@ -79,7 +79,7 @@ function drawByMembers(
 }
 
 /** The index of the minimum candidate. The search starts at `from`, so a random start breaks ties randomly. */
-function indexOfLeast(
+function indexOfMin(
   candidates: readonly Candidate[],
   isLess: (left: Candidate, right: Candidate) => boolean,
   from = 0,
@@ -88,8 +88,8 @@ function indexOfLeast(
   for (let step = 1; step < candidates.length; step += 1) {
     const index = (from + step) % candidates.length;
     const candidate = candidates[index];
-    const held = candidates[best];
-    if (candidate !== undefined && held !== undefined && isLess(candidate, held)) best = index;
+    const currentBest = candidates[best];
+    if (candidate !== undefined && currentBest !== undefined && isLess(candidate, currentBest)) best = index;
   }
   return best;
 }
@@ -104,13 +104,13 @@ function isOlder(left: Candidate, right: Candidate): boolean {
   return left.name < right.name;
 }
 
-function isIdler(left: Candidate, right: Candidate): boolean {
+function isLessLoaded(left: Candidate, right: Candidate): boolean {
   if (left.isFull !== right.isFull) return right.isFull;
   return left.inFlight / left.members < right.inFlight / right.members;
 }
 
 /** The name that a strategy had in the first release. */
-export function oldNameOf(strategy: CurrentGroupStrategy): GroupStrategy {
+export function legacyNameOf(strategy: CurrentGroupStrategy): GroupStrategy {
   if (strategy === 'by-key') return 'hashed';
   return strategy === 'least-pending' ? 'least-in-flight' : strategy;
 }

@@ -39,7 +39,7 @@ export function findInterestKey(key: string): InterestKey | undefined {
 }
 
 /** Formats a row key. */
-export function interestKeyToText(key: InterestKey): string {
+export function interestKeyToString(key: InterestKey): string {
   if (key.kind === 'lane') return `b ${key.lane}`;
   if (key.kind === 'member') return `m ${key.lane}`;
   if (key.kind === 'hashed') return `h ${key.bucket}`;
@@ -97,9 +97,9 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
     writer.varint(members);
   }
   // Optional flag bytes, one for the row and one for each group. Older releases stop reading before them.
-  const marks = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
+  const flags = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
   const { ids = [] } = interest;
-  if (marks.includes(true) || ids.length > 0) for (const mark of marks) writer.u8(mark === true ? 1 : 0);
+  if (flags.includes(true) || ids.length > 0) for (const flag of flags) writer.u8(flag === true ? 1 : 0);
   if (ids.length > 0) writer.varint(ids.length);
   for (const id of ids) writer.text(id);
   return writer.take();
@@ -124,11 +124,11 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     read.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
   if (!reader.ok) return undefined;
-  const isMarked = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
-  const isUnsure = isMarked();
+  const readFlag = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
+  const isUnsure = readFlag();
   const groups: GroupInterest[] = [];
   for (const group of read) {
-    const hasOldName = isMarked();
+    const hasOldName = readFlag();
     if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
   }
   const ids = readIds(reader);
@@ -157,7 +157,7 @@ export function writeLaneInterest(interest: LaneInterest): Uint8Array {
 }
 
 /** Checks whether patterns fit into one `lane` row. Returns the reason if they do not. */
-export function findLaneFault(patterns: readonly string[], group = ''): string | undefined {
+export function findLaneError(patterns: readonly string[], group = ''): string | undefined {
   const { length } = patterns;
   if (length > topicAlternativesMax) return `${length} patterns, more than ${topicAlternativesMax}`;
   const bytes = writeLaneInterest({ patterns, batchMax: Number.MAX_SAFE_INTEGER, group }).length;

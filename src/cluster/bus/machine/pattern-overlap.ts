@@ -12,7 +12,7 @@ export function patternsOverlap(left: readonly string[], right: readonly string[
       const rightSegment = right[rightAt];
       const skipsLeft = leftSegment !== undefined && below[rightAt] === 1;
       const skipsRight = rightSegment !== undefined && row[rightAt + 1] === 1;
-      const takesBoth = segmentsMeet(leftSegment, rightSegment) && below[rightAt + 1] === 1;
+      const takesBoth = segmentsOverlap(leftSegment, rightSegment) && below[rightAt + 1] === 1;
       const atEnd = leftSegment === undefined && rightSegment === undefined;
       const anyDouble = leftSegment === '**' || rightSegment === '**';
       row[rightAt] = atEnd || (anyDouble ? skipsLeft || skipsRight : takesBoth) ? 1 : 0;
@@ -22,7 +22,7 @@ export function patternsOverlap(left: readonly string[], right: readonly string[
   return below[0] === 1;
 }
 
-function segmentsMeet(left: string | undefined, right: string | undefined): boolean {
+function segmentsOverlap(left: string | undefined, right: string | undefined): boolean {
   if (left === undefined || right === undefined) return false;
   return left === right || left === '*' || right === '*';
 }

@@ -1,7 +1,7 @@
 import { hashText } from '../../../base/hash.js';
 import { topicSegmentsMax } from '../../../base/limits.js';
 import { topicToSegments } from '../../../base/topic.js';
-import { bucketOf, type InterestKey, interestKeyToText } from './interest-row.js';
+import { bucketOf, type InterestKey, interestKeyToString } from './interest-row.js';
 
 /** Called when the reference count of a row, or of one hash in it, changes by one. */
 export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 | -1) => void;
@@ -25,7 +25,7 @@ export class PatternSummary {
   #topicRows = 0;
   #wildcardRows = 0;
   /** Number of patterns that are in no row because a limit was reached. */
-  #leftOut = 0;
+  #omittedCount = 0;
 
   constructor(onChange: SummaryChange) {
     this.#onChange = onChange;
@@ -33,7 +33,7 @@ export class PatternSummary {
 
   /** False while some pattern is in no row, because of the limits. */
   get isComplete(): boolean {
-    return this.#leftOut === 0;
+    return this.#omittedCount === 0;
   }
 
   /** Adds a reference to a pattern. Returns true if the pattern is new. */
@@ -43,11 +43,11 @@ export class PatternSummary {
       known.count += 1;
       return false;
     }
-    const place = this.#findPlace(pattern);
-    const row = place === undefined ? undefined : this.#join(place);
-    this.#entries.set(pattern, { count: 1, row, hash: place?.hash });
-    if (row === undefined) this.#leftOut += 1;
-    else this.#onChange(row.key, place?.hash, 1);
+    const position = this.#findPosition(pattern);
+    const row = position === undefined ? undefined : this.#addToRow(position);
+    this.#entries.set(pattern, { count: 1, row, hash: position?.hash });
+    if (row === undefined) this.#omittedCount += 1;
+    else this.#onChange(row.key, position?.hash, 1);
     return true;
   }
 
@@ -65,26 +65,26 @@ export class PatternSummary {
   #remove(pattern: string, { row, hash }: Entry): void {
     this.#entries.delete(pattern);
     if (row === undefined) {
-      this.#leftOut -= 1;
+      this.#omittedCount -= 1;
       return;
     }
     this.#onChange(row.key, hash, -1);
     row.size -= 1;
     if (row.size > 0) return;
-    this.#rows.delete(interestKeyToText(row.key));
+    this.#rows.delete(interestKeyToString(row.key));
     this.#countRow(row.key, -1);
   }
 
-  #findPlace(pattern: string): Place | undefined {
+  #findPosition(pattern: string): RowPosition | undefined {
     const segments = topicToSegments(pattern);
-    const mayBeText = pattern.length <= textLengthMax && segments.length <= topicSegmentsMax;
-    if (pattern.includes('*')) return mayBeText ? this.#findWildcardPlace(pattern, segments) : undefined;
-    if (mayBeText && this.#topicRows < topicRowsMax) return { key: { kind: 'events', pattern }, hash: undefined };
+    const fitsAsString = pattern.length <= patternLengthMax && segments.length <= topicSegmentsMax;
+    if (pattern.includes('*')) return fitsAsString ? this.#findWildcardPosition(pattern, segments) : undefined;
+    if (fitsAsString && this.#topicRows < topicRowsMax) return { key: { kind: 'events', pattern }, hash: undefined };
     const hash = hashText(pattern);
     return { key: { kind: 'hashed', bucket: bucketOf(hash) }, hash };
   }
 
-  #findWildcardPlace(pattern: string, segments: readonly string[]): Place | undefined {
+  #findWildcardPosition(pattern: string, segments: readonly string[]): RowPosition | undefined {
     // Older nodes ignore a hash row whose pattern contains a Unicode line separator.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
     let found = templates.find(({ text }) => this.#usedTemplates.has(text));
@@ -96,8 +96,8 @@ export class PatternSummary {
     return { key: { kind: 'indexed', bucket: bucketOf(hash), index, pattern: replace(segments, index, '*') }, hash };
   }
 
-  #join({ key }: Place): Row | undefined {
-    const text = interestKeyToText(key);
+  #addToRow({ key }: RowPosition): Row | undefined {
+    const text = interestKeyToString(key);
     let row = this.#rows.get(text);
     if (row === undefined) {
       if (this.#rows.size >= rowsMax) return undefined;
@@ -121,7 +121,7 @@ export class PatternSummary {
 }
 
 /** The row to which a pattern belongs, and its hash if it is announced as one. */
-interface Place {
+interface RowPosition {
   readonly key: InterestKey;
   readonly hash: number | undefined;
 }
@@ -141,7 +141,7 @@ interface Entry {
 /** Number of exact topics that are announced as strings rather than hashes, so that `explain` can show them. */
 const topicRowsMax = 32;
 const wildcardsMax = 256;
-const textLengthMax = 512;
+const patternLengthMax = 512;
 const rowsMax = 16_384;
 /** Maximum hashes per row. Keeps a row below the size limit of tables, even if topics are crafted to share a bucket. */
 const rowHashesMax = 2048;

@@ -19,10 +19,10 @@ export class PatternTails {
     if (depth >= segments.length) return undefined;
     const own = segments.slice(depth);
     const text = own.join('/');
-    const held = this.#tails.get(text);
-    if (held !== undefined) {
-      held.uses += 1;
-      return held;
+    const existing = this.#tails.get(text);
+    if (existing !== undefined) {
+      existing.uses += 1;
+      return existing;
     }
     const tail = { text, segments: own, uses: 1 };
     this.#tails.set(text, tail);
@@ -48,23 +48,28 @@ export function isTail(tail: PatternTail | undefined, segments: readonly string[
 }
 
 /** True when the pattern's segments from `patternAt` match all of the topic from `topicAt`. */
-export function takesTail(pattern: readonly string[], patternAt: number, topic: TopicScan, topicAt: number): boolean {
+export function matchesTail(pattern: readonly string[], patternAt: number, topic: TopicScan, topicAt: number): boolean {
   let at = topicAt;
   for (let index = patternAt; index < pattern.length; index += 1) {
     const segment = pattern[index];
     if (segment === undefined) return false;
-    if (segment === '**') return takesSome(pattern, index + 1, topic, at);
+    if (segment === '**') return matchesAfterDoubleStar(pattern, index + 1, topic, at);
     if (at >= topic.count || (segment !== '*' && !topic.isSegment(at, segment))) return false;
     at += 1;
   }
   return at === topic.count;
 }
 
-/** Like `takesTail`, but for the segments after a `**`, which first matches any number of topic segments. */
-function takesSome(pattern: readonly string[], patternAt: number, topic: TopicScan, topicAt: number): boolean {
+/** Like `matchesTail`, but for the segments after a `**`, which first matches any number of topic segments. */
+function matchesAfterDoubleStar(
+  pattern: readonly string[],
+  patternAt: number,
+  topic: TopicScan,
+  topicAt: number,
+): boolean {
   if (patternAt === pattern.length) return true;
   for (let skip = topicAt; skip <= topic.count; skip += 1) {
-    if (takesTail(pattern, patternAt, topic, skip)) return true;
+    if (matchesTail(pattern, patternAt, topic, skip)) return true;
   }
   return false;
 }

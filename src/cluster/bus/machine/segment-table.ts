@@ -11,7 +11,7 @@ import { hashPart } from '../../../base/hash.js';
  *     slot of 64 bytes: hash i32, length u8, key
  */
 export class SegmentTable<V> {
-  readonly #others = new Map<string, V>();
+  readonly #overflow = new Map<string, V>();
   #words: Int32Array;
   #bytes: Uint8Array;
   #values: (V | undefined)[];
@@ -26,14 +26,14 @@ export class SegmentTable<V> {
   }
 
   get size(): number {
-    return this.#size + this.#others.size;
+    return this.#size + this.#overflow.size;
   }
 
   /** Looks up the substring of `text` from `start` to `end`. */
   get(text: string, start = 0, end: number = text.length): V | undefined {
     const slot = this.#find(text, start, end);
     if (slot >= 0) return this.#values[slot];
-    return this.#others.size === 0 ? undefined : this.#others.get(text.slice(start, end));
+    return this.#overflow.size === 0 ? undefined : this.#overflow.get(text.slice(start, end));
   }
 
   set(segment: string, value: V): void {
@@ -42,14 +42,14 @@ export class SegmentTable<V> {
       this.#values[slot] = value;
       return;
     }
-    if (this.#others.has(segment) || !this.#place(segment, value)) this.#others.set(segment, value);
+    if (this.#overflow.has(segment) || !this.#insert(segment, value)) this.#overflow.set(segment, value);
     if (this.#used * 4 > this.#values.length * 3) this.#grow();
   }
 
   delete(segment: string): void {
     const slot = this.#find(segment, 0, segment.length);
     if (slot < 0) {
-      this.#others.delete(segment);
+      this.#overflow.delete(segment);
       return;
     }
     this.#words[slot * slotWords] = removed;
@@ -59,28 +59,28 @@ export class SegmentTable<V> {
 
   *[Symbol.iterator](): Generator<readonly [string, V]> {
     for (const [slot, value] of this.#values.entries()) {
-      if (value !== undefined) yield [this.#textOf(slot), value];
+      if (value !== undefined) yield [this.#keyAt(slot), value];
     }
-    yield* this.#others;
+    yield* this.#overflow;
   }
 
   #find(text: string, start: number, end: number): number {
     const length = end - start;
-    if (length > textMax) return -1;
+    if (length > keyLengthMax) return -1;
     const hash = hashOf(text, start, end);
     const words = this.#words;
     const capacity = this.#values.length;
-    let slot = homeOf(hash, capacity);
+    let slot = firstSlotOf(hash, capacity);
     for (let probe = 0; probe < probesMax; probe += 1) {
-      const held = words[slot * slotWords];
-      if (held === free) return -1;
-      if (held === hash && this.#isText(slot, text, start, length)) return slot;
+      const storedHash = words[slot * slotWords];
+      if (storedHash === free) return -1;
+      if (storedHash === hash && this.#keyEquals(slot, text, start, length)) return slot;
       slot = slot + 1 === capacity ? 0 : slot + 1;
     }
     return -1;
   }
 
-  #isText(slot: number, text: string, start: number, length: number): boolean {
+  #keyEquals(slot: number, text: string, start: number, length: number): boolean {
     const bytes = this.#bytes;
     const at = slot * slotBytes + headBytes;
     if (bytes[at - 1] !== length) return false;
@@ -91,17 +91,17 @@ export class SegmentTable<V> {
   }
 
   /** Stores a new segment in a slot. Returns false if it must go into the overflow map. */
-  #place(segment: string, value: V): boolean {
+  #insert(segment: string, value: V): boolean {
     const { length } = segment;
-    if (length > textMax) return false;
+    if (length > keyLengthMax) return false;
     for (let index = 0; index < length; index += 1) if (segment.charCodeAt(index) > 0xff) return false;
     const hash = hashOf(segment, 0, length);
     const capacity = this.#values.length;
-    let slot = homeOf(hash, capacity);
+    let slot = firstSlotOf(hash, capacity);
     for (let probe = 0; probe < probesMax; probe += 1) {
-      const held = this.#words[slot * slotWords];
-      if (held === free || held === removed) {
-        if (held === free) this.#used += 1;
+      const storedHash = this.#words[slot * slotWords];
+      if (storedHash === free || storedHash === removed) {
+        if (storedHash === free) this.#used += 1;
         this.#fill(slot, hash, segment);
         this.#values[slot] = value;
         this.#size += 1;
@@ -122,17 +122,17 @@ export class SegmentTable<V> {
   /** Rehashes into a table sized for twice the live entries, dropping the tombstones. */
   #grow(): void {
     const grown = new SegmentTable<V>(Math.max(capacityMin, this.#size * 2));
-    for (const [segment, value] of this) if (!grown.#place(segment, value)) grown.#others.set(segment, value);
+    for (const [segment, value] of this) if (!grown.#insert(segment, value)) grown.#overflow.set(segment, value);
     this.#words = grown.#words;
     this.#bytes = grown.#bytes;
     this.#values = grown.#values;
     this.#used = grown.#used;
     this.#size = grown.#size;
-    this.#others.clear();
-    for (const [segment, value] of grown.#others) this.#others.set(segment, value);
+    this.#overflow.clear();
+    for (const [segment, value] of grown.#overflow) this.#overflow.set(segment, value);
   }
 
-  #textOf(slot: number): string {
+  #keyAt(slot: number): string {
     const at = slot * slotBytes + headBytes;
     return String.fromCharCode(...this.#bytes.subarray(at, at + (this.#bytes[at - 1] ?? 0)));
   }
@@ -142,7 +142,7 @@ const capacityMin = 1024;
 const slotBytes = 64;
 const slotWords = slotBytes / 4;
 const headBytes = 5;
-const textMax = slotBytes - headBytes;
+const keyLengthMax = slotBytes - headBytes;
 /** Maximum probes per segment. Enough for all but a few in a million segments at a load factor of 0.75. */
 const probesMax = 64;
 
@@ -150,7 +150,7 @@ const probesMax = 64;
  * The first slot for a hash. It uses the high bits, so that the capacity need not be a power of two, which saves
  * memory.
  */
-function homeOf(hash: number, capacity: number): number {
+function firstSlotOf(hash: number, capacity: number): number {
   return Math.floor(((hash >>> 0) / 0x1_0000_0000) * capacity);
 }
 

@@ -25,7 +25,7 @@ export class SendWindow<T> {
   #sent = 0;
   #acked = 0;
   /** Highest sequence number that was evicted without an acknowledgement. */
-  #forgotten = 0;
+  #evictedTo = 0;
   /** Highest sequence number already reported as unknown. */
   #reportedTo = 0;
 
@@ -72,13 +72,13 @@ export class SendWindow<T> {
     this.#last += 1;
     while (this.#isFull(bytes)) {
       if (this.#head >= this.#next) return undefined;
-      this.#forgetOldest();
+      this.#evictOldest();
     }
     if (this.#tail - this.#head > this.#mask) this.#grow();
-    const place = this.#tail & this.#mask;
-    this.#items[place] = item;
-    this.#numbers[place] = this.#last;
-    this.#sizes[place] = bytes;
+    const slot = this.#tail & this.#mask;
+    this.#items[slot] = item;
+    this.#numbers[slot] = this.#last;
+    this.#sizes[slot] = bytes;
     this.#tail += 1;
     this.#bytes += bytes;
     return this.#last;
@@ -117,12 +117,12 @@ export class SendWindow<T> {
   resume(received: number): NumberRange | undefined {
     this.acknowledge(Math.min(received, this.#reportableTo));
     this.#next = this.#head;
-    return this.#takeUnknown(this.#forgotten);
+    return this.#takeUnknown(this.#evictedTo);
   }
 
   /** Evicts all sent but unacknowledged events, so the receiver will see a gap. Returns those not reported before. */
   discardSent(): NumberRange | undefined {
-    while (this.#head < this.#tail && this.#numberAt(this.#head) <= this.#sent) this.#forgetOldest();
+    while (this.#head < this.#tail && this.#numberAt(this.#head) <= this.#sent) this.#evictOldest();
     return this.#takeUnknown(this.#sent);
   }
 
@@ -145,7 +145,7 @@ export class SendWindow<T> {
     this.#last = 0;
     this.#sent = 0;
     this.#acked = 0;
-    this.#forgotten = 0;
+    this.#evictedTo = 0;
     this.#reportedTo = 0;
     return { unknown, unsent };
   }
@@ -176,16 +176,16 @@ export class SendWindow<T> {
     return held >= this.#limits.eventsMax || (held > 0 && this.#bytes + moreBytes > this.#limits.bytesMax);
   }
 
-  #forgetOldest(): void {
-    this.#forgotten = this.#numberAt(this.#head);
+  #evictOldest(): void {
+    this.#evictedTo = this.#numberAt(this.#head);
     this.#dropHead();
   }
 
   #dropHead(): void {
-    const place = this.#head & this.#mask;
-    const item = this.#items[place];
-    this.#bytes -= this.#sizes[place] ?? 0;
-    this.#items[place] = undefined;
+    const slot = this.#head & this.#mask;
+    const item = this.#items[slot];
+    this.#bytes -= this.#sizes[slot] ?? 0;
+    this.#items[slot] = undefined;
     this.#head += 1;
     if (this.#next < this.#head) this.#next = this.#head;
     if (item !== undefined) this.#onRemoved?.(item);
@@ -198,11 +198,11 @@ export class SendWindow<T> {
   /** Doubles the ring. It never shrinks. */
   #grow(): void {
     const [items, numbers, sizes, mask] = [this.#items, this.#numbers, this.#sizes, this.#mask];
-    const places = Array.from({ length: this.#tail - this.#head }, (_, index) => (this.#head + index) & mask);
-    const empty = Array.from(places, () => 0);
-    this.#items = [...places.map((place) => items[place]), ...empty.map(() => undefined)];
-    this.#numbers = [...places.map((place) => numbers[place] ?? 0), ...empty];
-    this.#sizes = [...places.map((place) => sizes[place] ?? 0), ...empty];
+    const slots = Array.from({ length: this.#tail - this.#head }, (_, index) => (this.#head + index) & mask);
+    const empty = Array.from(slots, () => 0);
+    this.#items = [...slots.map((slot) => items[slot]), ...empty.map(() => undefined)];
+    this.#numbers = [...slots.map((slot) => numbers[slot] ?? 0), ...empty];
+    this.#sizes = [...slots.map((slot) => sizes[slot] ?? 0), ...empty];
     this.#mask = mask * 2 + 1;
     this.#next -= this.#head;
     this.#tail -= this.#head;

@@ -1,18 +1,18 @@
 import { SegmentTable } from './segment-table.js';
 import type { PatternTail } from './pattern-tail.js';
-import { takesTail } from './pattern-tail.js';
+import { matchesTail } from './pattern-tail.js';
 import type { TopicScan } from './topic-scan.js';
 
 /**
  * A node of the trie of wildcard patterns. The part of a pattern that no other pattern shares is stored as the `tail`
  * of one leaf, so most patterns need one node or none. Most nodes hold a single value, which needs no `Set`.
  */
-export class TrieNode<T extends object> implements Place<T> {
+export class TrieNode<T extends object> implements ValueSet<T> {
   /** The remaining segments of the pattern whose values are stored here. A node with a tail has no children. */
   tail: PatternTail | undefined;
   one: T | undefined;
   many: Set<T> | undefined = undefined;
-  below: Below<T> | undefined = undefined;
+  below: Children<T> | undefined = undefined;
 
   constructor(tail: PatternTail | undefined, one?: T) {
     this.tail = tail;
@@ -21,7 +21,7 @@ export class TrieNode<T extends object> implements Place<T> {
 }
 
 /** The children of a node. */
-interface Below<T extends object> {
+interface Children<T extends object> {
   /** The segment of the only literal child (`child`), while there is just one. */
   segment: string | undefined;
   child: TrieNode<T> | undefined;
@@ -35,39 +35,49 @@ interface Below<T extends object> {
 /**
  * A set of values, optimized for a single one. `many` is only allocated for the second value, and then replaces `one`.
  */
-export interface Place<T> {
+export interface ValueSet<T> {
   one: T | undefined;
   many: Set<T> | undefined;
 }
 
 /** The matches of a topic: trie nodes with values, and bare values that have no node. */
-export type Found<T extends object> = (TrieNode<T> | T)[];
+export type TrieMatches<T extends object> = (TrieNode<T> | T)[];
 
 /**
  * Adds to `found` everything at or below `node` whose pattern matches the topic from segment `at`. A node may be added
  * twice, because a `**` can match in several ways.
  */
-export function walkTopic<T extends object>(node: TrieNode<T>, topic: TopicScan, at: number, found: Found<T>): void {
+export function walkTopic<T extends object>(
+  node: TrieNode<T>,
+  topic: TopicScan,
+  at: number,
+  found: TrieMatches<T>,
+): void {
   if (node.tail !== undefined) {
-    if (takesTail(node.tail.segments, 0, topic, at)) found.push(node);
+    if (matchesTail(node.tail.segments, 0, topic, at)) found.push(node);
     return;
   }
   if (at === topic.count && !isVacant(node)) found.push(node);
   const { below } = node;
   if (below === undefined) return;
-  if (below.doubleStar !== undefined) walkSome(below.doubleStar, topic, at, found);
-  if (at < topic.count) walkBelow(below, topic, at, found);
+  if (below.doubleStar !== undefined) walkAfterDoubleStar(below.doubleStar, topic, at, found);
+  if (at < topic.count) walkChildren(below, topic, at, found);
 }
 
 /** Continues after a `**`, which matches any number of segments. */
-function walkSome<T extends object>(node: TrieNode<T>, topic: TopicScan, at: number, found: Found<T>): void {
+function walkAfterDoubleStar<T extends object>(
+  node: TrieNode<T>,
+  topic: TopicScan,
+  at: number,
+  found: TrieMatches<T>,
+): void {
   const { tail, below } = node;
   if (tail === undefined && !isVacant(node)) found.push(node);
   // A final `**` matches everything, so there is nothing more to check.
   if (tail === undefined && below === undefined) return;
   for (let skip = at; skip < topic.count; skip += 1) {
-    if (below !== undefined) walkBelow(below, topic, skip, found);
-    else if (tail !== undefined && takesTail(tail.segments, 0, topic, skip)) {
+    if (below !== undefined) walkChildren(below, topic, skip, found);
+    else if (tail !== undefined && matchesTail(tail.segments, 0, topic, skip)) {
       found.push(node);
       return;
     }
@@ -75,7 +85,7 @@ function walkSome<T extends object>(node: TrieNode<T>, topic: TopicScan, at: num
 }
 
 /** Tries the children that match exactly one segment. */
-function walkBelow<T extends object>(below: Below<T>, topic: TopicScan, at: number, found: Found<T>): void {
+function walkChildren<T extends object>(below: Children<T>, topic: TopicScan, at: number, found: TrieMatches<T>): void {
   const { literals, segment, child, star } = below;
   if (literals !== undefined) {
     const literal =
@@ -83,35 +93,35 @@ function walkBelow<T extends object>(below: Below<T>, topic: TopicScan, at: numb
         ? literals.get(topic.text, topic.startOf(at), topic.endOf(at))
         : literals.get(topic.segment(at));
     if (literal instanceof TrieNode) walkTopic(literal, topic, at + 1, found);
-    else if (literal !== undefined && takesTail(leafTailOf(below), 0, topic, at + 1)) found.push(literal);
+    else if (literal !== undefined && matchesTail(leafTailOf(below), 0, topic, at + 1)) found.push(literal);
   } else if (segment !== undefined && child !== undefined && topic.isSegment(at, segment)) {
     walkTopic(child, topic, at + 1, found);
   }
   if (star !== undefined) walkTopic(star, topic, at + 1, found);
 }
 
-function leafTailOf<T extends object>({ leafTail: leafRest }: Below<T>): readonly string[] {
+function leafTailOf<T extends object>({ leafTail: leafRest }: Children<T>): readonly string[] {
   return leafRest?.segments ?? noSegments;
 }
 
 const noSegments: readonly string[] = [];
 
 /** Visits every node that has values, with the segments of its pattern. */
-export function visitPlaces<T extends object>(
+export function visitValueSets<T extends object>(
   node: TrieNode<T>,
   path: string[],
-  visit: (place: Place<T>, segments: readonly string[]) => void,
+  visit: (values: ValueSet<T>, segments: readonly string[]) => void,
 ): void {
   if (!isVacant(node)) visit(node, node.tail === undefined ? path : [...path, ...node.tail.segments]);
   if (node.below === undefined) return;
   const { segment, child, literals, leafTail: leafRest, star, doubleStar } = node.below;
-  const enter = (text: string, below: TrieNode<T> | T): void => {
-    path.push(text);
-    visitPlaces(below instanceof TrieNode ? below : new TrieNode(leafRest, below), path, visit);
+  const enter = (key: string, below: TrieNode<T> | T): void => {
+    path.push(key);
+    visitValueSets(below instanceof TrieNode ? below : new TrieNode(leafRest, below), path, visit);
     path.pop();
   };
   if (segment !== undefined && child !== undefined) enter(segment, child);
-  if (literals !== undefined) for (const [text, literal] of literals) enter(text, literal);
+  if (literals !== undefined) for (const [key, literal] of literals) enter(key, literal);
   if (star !== undefined) enter('*', star);
   if (doubleStar !== undefined) enter('**', doubleStar);
 }
@@ -140,7 +150,7 @@ export function addLeaf<T extends object>(
 
 /** Adds a new child to a node that has no child for this segment. */
 export function addChild<T extends object>(node: TrieNode<T>, segment: string, child: TrieNode<T>): void {
-  const below = (node.below ??= createBelow());
+  const below = (node.below ??= createChildren());
   if (segment === '*') below.star = child;
   else if (segment === '**') below.doubleStar = child;
   else if (below.literals !== undefined) setLiteral(below, segment, child);
@@ -157,18 +167,18 @@ export function addChild<T extends object>(node: TrieNode<T>, segment: string, c
   }
 }
 
-function setLiteral<T extends object>(below: Below<T>, segment: string, child: TrieNode<T> | T): void {
+function setLiteral<T extends object>(below: Children<T>, segment: string, child: TrieNode<T> | T): void {
   const { literals } = below;
   literals?.set(segment, child);
-  if (!(literals instanceof Map) || literals.size < tableFrom) return;
+  if (!(literals instanceof Map) || literals.size < tableChildrenMin) return;
   below.literals = new SegmentTable();
-  for (const [text, held] of literals) below.literals.set(text, held);
+  for (const [key, entry] of literals) below.literals.set(key, entry);
 }
 
 /** Number of children from which a `SegmentTable` is faster than a `Map`. */
-const tableFrom = 1024;
+const tableChildrenMin = 1024;
 
-function createBelow<T extends object>(): Below<T> {
+function createChildren<T extends object>(): Children<T> {
   return {
     segment: undefined,
     child: undefined,
@@ -226,39 +236,39 @@ function dropChild<T extends object>(node: TrieNode<T>, segment: string): void {
 }
 
 /** Adds a value. Returns false if it was already present. */
-export function addTo<T>(place: Place<T>, value: T): boolean {
-  if (place.many !== undefined) {
-    if (place.many.has(value)) return false;
-    place.many.add(value);
-  } else if (place.one === undefined) {
-    place.one = value;
+export function addTo<T>(values: ValueSet<T>, value: T): boolean {
+  if (values.many !== undefined) {
+    if (values.many.has(value)) return false;
+    values.many.add(value);
+  } else if (values.one === undefined) {
+    values.one = value;
   } else {
-    if (place.one === value) return false;
-    place.many = new Set([place.one, value]);
-    place.one = undefined;
+    if (values.one === value) return false;
+    values.many = new Set([values.one, value]);
+    values.one = undefined;
   }
   return true;
 }
 
 /** Removes a value; false if it was not there. */
-export function removeFrom<T>(place: Place<T>, value: T): boolean {
-  if (place.many !== undefined) {
-    const had = place.many.delete(value);
-    if (place.many.size === 0) place.many = undefined;
+export function removeFrom<T>(values: ValueSet<T>, value: T): boolean {
+  if (values.many !== undefined) {
+    const had = values.many.delete(value);
+    if (values.many.size === 0) values.many = undefined;
     return had;
   }
-  if (place.one !== value) return false;
-  place.one = undefined;
+  if (values.one !== value) return false;
+  values.one = undefined;
   return true;
 }
 
 /** True when there is no value. */
-export function isVacant<T>(place: Place<T>): boolean {
-  return place.one === undefined && place.many === undefined;
+export function isVacant<T>(values: ValueSet<T>): boolean {
+  return values.one === undefined && values.many === undefined;
 }
 
-/** Adds all values of `place` to `found`. */
-export function collect<T>(place: Place<T>, found: Set<T>): void {
-  if (place.one !== undefined) found.add(place.one);
-  else if (place.many !== undefined) for (const value of place.many) found.add(value);
+/** Adds all values of `values` to `found`. */
+export function collect<T>(values: ValueSet<T>, found: Set<T>): void {
+  if (values.one !== undefined) found.add(values.one);
+  else if (values.many !== undefined) for (const value of values.many) found.add(value);
 }

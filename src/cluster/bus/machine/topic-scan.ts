@@ -79,7 +79,7 @@ export class TopicScan {
 
 const slash = 0x2f;
 
-/** Wildcards and control characters, as in `findTopicFault`. */
+/** Wildcards and control characters, as in `findTopicError`. */
 function isForbidden(code: number): boolean {
   // * + # { } ,
   const isWildcard = code === 0x2a || code === 0x2b || code === 0x23 || code === 0x7b || code === 0x7d || code === 0x2c;

@@ -6,13 +6,13 @@ import {
   addTo,
   collect,
   findChild,
-  type Found,
+  type TrieMatches,
   isVacant,
-  type Place,
+  type ValueSet,
   prune,
   removeFrom,
   TrieNode,
-  visitPlaces,
+  visitValueSets,
   walkTopic,
 } from './topic-node.js';
 import { isTail, PatternTails } from './pattern-tail.js';
@@ -53,12 +53,12 @@ export class TopicTrie<T extends object, M> {
   readonly #seen = new Uint32Array(doorkeeperSize);
   readonly #scan = new TopicScan();
   /** Scratch array for the matches of the current topic. */
-  readonly #found: Found<T> = [];
+  readonly #found: TrieMatches<T> = [];
   /** The slot of the previous lookup. Events of one topic often follow each other. */
   #last: Slot<T, M> | undefined;
   #evictAt = 0;
   /** State of the pseudo-random generator that `#isRepeated` uses. */
-  #coin = 0;
+  #randomState = 0;
   #wildcards = 0;
   #exacts = 0;
   #generation = 1;
@@ -87,17 +87,17 @@ export class TopicTrie<T extends object, M> {
   /** Adds a value for a pattern; false if this pair exists. */
   add(pattern: TopicPattern, value: T): boolean {
     if (pattern.exact) return this.#addExact(pattern.text, value);
-    if (!this.#addWide(pattern.segments, value)) return false;
+    if (!this.#addWildcard(pattern.segments, value)) return false;
     this.#wildcards += 1;
     this.#generation += 1;
     return true;
   }
 
-  #addWide(segments: readonly string[], value: T): boolean {
+  #addWildcard(segments: readonly string[], value: T): boolean {
     let node = this.#root;
     for (let depth = 0; ; depth += 1) {
       if (isTail(node.tail, segments, depth)) return addTo(node, value);
-      if (node.tail !== undefined) this.#unfold(node);
+      if (node.tail !== undefined) this.#splitTail(node);
       const segment = segments[depth];
       if (segment === undefined) return addTo(node, value);
       const child = findChild(node, segment);
@@ -110,7 +110,7 @@ export class TopicTrie<T extends object, M> {
   }
 
   /** Moves the node's values one segment down its tail, because a new pattern shares only part of that tail. */
-  #unfold(node: TrieNode<T>): void {
+  #splitTail(node: TrieNode<T>): void {
     const { tail } = node;
     const segment = tail?.segments[0];
     if (tail === undefined || segment === undefined) return;
@@ -175,12 +175,12 @@ export class TopicTrie<T extends object, M> {
     const found = new Set<T>();
     for (const pattern of patterns) {
       // Read `segments` once, because a pattern may split its string on each access.
-      const wanted = pattern.segments;
-      visitPlaces(this.#root, [], (place, segments) => {
-        if (patternsOverlap(wanted, segments)) collect(place, found);
+      const patternSegments = pattern.segments;
+      visitValueSets(this.#root, [], (place, segments) => {
+        if (patternsOverlap(patternSegments, segments)) collect(place, found);
       });
       if (pattern.exact) {
-        const slot = this.#slots.get(pattern.text) ?? this.#openSlot(pattern.text);
+        const slot = this.#slots.get(pattern.text) ?? this.#promoteToSlot(pattern.text);
         if (slot !== undefined) collect(slot, found);
         continue;
       }
@@ -211,7 +211,7 @@ export class TopicTrie<T extends object, M> {
       this.#exacts += 1;
       return true;
     }
-    const place = slot ?? this.#openSlot(topic);
+    const place = slot ?? this.#promoteToSlot(topic);
     if (place === undefined || !addTo(place, value)) return false;
     place.generation = 0;
     this.#exacts += 1;
@@ -234,7 +234,7 @@ export class TopicTrie<T extends object, M> {
   }
 
   /** Promotes a topic from `#singles` to a slot. Returns `undefined` if it is not in `#singles`. */
-  #openSlot(topic: string): Slot<T, M> | undefined {
+  #promoteToSlot(topic: string): Slot<T, M> | undefined {
     const single = this.#singles.size === 0 ? undefined : this.#singles.get(topic);
     if (single === undefined) return undefined;
     this.#singles.delete(topic);
@@ -250,7 +250,7 @@ export class TopicTrie<T extends object, M> {
     const topic = scan.read(spelling) ? scan.normal : normalizeTopic(spelling);
     const isRepeated = this.#cacheMax > 0 && this.#isRepeated(scan.hash);
     // Without exact topics, a one-off topic cannot have a slot, so skip the map lookup and its string hashing.
-    const slot = isRepeated || this.#exacts > 0 ? (this.#slots.get(topic) ?? this.#openSlot(topic)) : undefined;
+    const slot = isRepeated || this.#exacts > 0 ? (this.#slots.get(topic) ?? this.#promoteToSlot(topic)) : undefined;
     if (slot !== undefined) {
       if (this.#spellings.size >= this.#cacheMax) this.#spellings.clear();
       if (this.#cacheMax > 0) this.#spellings.set(spelling, slot);
@@ -309,8 +309,8 @@ export class TopicTrie<T extends object, M> {
     const at = hash & (doorkeeperSize - 1);
     const seen = this.#seen[at];
     if (seen === hash) return true;
-    this.#coin = (Math.imul(this.#coin, 1_664_525) + 1_013_904_223) & coinMask;
-    if (seen === 0 || this.#coin > coinMask / 2) this.#seen[at] = hash;
+    this.#randomState = (Math.imul(this.#randomState, 1_664_525) + 1_013_904_223) & randomMask;
+    if (seen === 0 || this.#randomState > randomMask / 2) this.#seen[at] = hash;
     return false;
   }
 
@@ -352,7 +352,7 @@ export interface TopicMatch<M> {
   readonly match: M;
 }
 
-interface Slot<T, M> extends Place<T> {
+interface Slot<T, M> extends ValueSet<T> {
   readonly topic: string;
   match: M;
   /** The trie's generation when `match` was made; 0 is never current. */
@@ -363,7 +363,7 @@ interface Slot<T, M> extends Place<T> {
 
 /** Entries in the admission filter. Its 64 KiB detect a topic that repeats within about ten thousand others. */
 const doorkeeperSize = 16_384;
-const coinMask = 0x3fff_ffff;
+const randomMask = 0x3fff_ffff;
 
 function createSlot<T, M>(topic: string, match: M): Slot<T, M> {
   return { topic, match, generation: 0, cached: false, one: undefined, many: undefined };

@@ -4,7 +4,7 @@ import type { EngineOptions } from './rsocket-options.js';
 import type { SlabPool } from './send-buffer.js';
 
 /** The part of a stream that holds its partly received payload. */
-export interface AssemblyPlace {
+export interface AssemblyHolder {
   assembly: Assembly | undefined;
 }
 
@@ -41,14 +41,14 @@ export class Assemblies {
    * Records the payload length that the sender announced after the first fragment. The memory is allocated later,
    * within the limits.
    */
-  announce(stream: AssemblyPlace, length: number): boolean {
+  announce(stream: AssemblyHolder, length: number): boolean {
     if (stream.assembly === undefined || length < 1) return false;
     stream.assembly.announced = length;
     return true;
   }
 
   /** Adds a fragment. `'too-large'` and `'malformed'` change nothing; the caller then ends the stream. */
-  add(stream: AssemblyPlace, flags: number, fragment: PayloadView): 'added' | 'too-large' | 'malformed' {
+  add(stream: AssemblyHolder, flags: number, fragment: PayloadView): 'added' | 'too-large' | 'malformed' {
     const byteCount = fragment.dataEnd - fragment.metadataStart;
     const before = stream.assembly?.heldBytes ?? 0;
     const length = (stream.assembly?.length ?? 0) + byteCount;
@@ -69,12 +69,12 @@ export class Assemblies {
   }
 
   #mayAllocate({ announced, length, heldBytes }: Assembly): boolean {
-    if (announced > length * announcedTimesMax || announced > this.#options.payloadMaxBytes) return false;
+    if (announced > length * announcedRatioMax || announced > this.#options.payloadMaxBytes) return false;
     return this.#bytes + announced - heldBytes <= this.#options.assemblyMaxBytes;
   }
 
   /** Removes the payload from the stream and returns it. */
-  take(stream: AssemblyPlace): Assembly | undefined {
+  take(stream: AssemblyHolder): Assembly | undefined {
     const assembly = stream.assembly;
     if (assembly === undefined) return undefined;
     stream.assembly = undefined;
@@ -84,4 +84,4 @@ export class Assemblies {
 }
 
 /** Maximum ratio of announced to received bytes at which the announced length is allocated. */
-const announcedTimesMax = 256;
+const announcedRatioMax = 256;

@@ -47,8 +47,8 @@ export class ConnectionFrames {
   }
 
   /** Handles the first frame, which must be SETUP. */
-  onFirstFrame(id: number, mark: number, bytes: Uint8Array): void {
-    const type = mark >>> 10;
+  onFirstFrame(id: number, typeAndFlags: number, bytes: Uint8Array): void {
+    const type = typeAndFlags >>> 10;
     if (this.#isClient || id !== 0 || type !== frame.typeSetup) {
       const { rejectedResume, invalidSetup } = frame.connectionErrorCodes;
       if (type === frame.typeResume && id === 0) this.#host.shut(rejectedResume, 'resume is not supported');
@@ -56,23 +56,23 @@ export class ConnectionFrames {
       return;
     }
     const setup = decodeSetup(bytes);
-    const answer = isSetupRefusal(setup) ? setup : this.#effects.onSetup(setup);
-    if (typeof answer !== 'string') {
+    const decision = isSetupRefusal(setup) ? setup : this.#effects.onSetup(setup);
+    if (typeof decision !== 'string') {
       this.#host.counters.refused += 1;
-      this.#host.shut(answer.code, answer.text);
+      this.#host.shut(decision.code, decision.text);
       return;
     }
-    this.#host.beginOpen(answer === 'wait');
+    this.#host.beginOpen(decision === 'wait');
   }
 
   /** Handles a later frame of stream 0. */
-  onFrame(mark: number, bytes: Uint8Array, start: number, end: number): void {
+  onFrame(typeAndFlags: number, bytes: Uint8Array, start: number, end: number): void {
     const at = start + frame.headerBytes;
     const host = this.#host;
-    switch (mark >>> 10) {
+    switch (typeAndFlags >>> 10) {
       case frame.typeKeepAlive:
         if (end - at < 8) host.onMalformed();
-        else if ((mark & frame.flagRespond) !== 0) this.#onKeepAlive(bytes.subarray(at + 8, end));
+        else if ((typeAndFlags & frame.flagRespond) !== 0) this.#onKeepAlive(bytes.subarray(at + 8, end));
         else if (end - at === 12) host.onProbe(frame.readI32(bytes, at + 8));
         return;
 
@@ -83,13 +83,13 @@ export class ConnectionFrames {
         this.#onError(bytes, at, end);
         return;
       default:
-        this.onUnexpectedFrame(mark);
+        this.onUnexpectedFrame(typeAndFlags);
     }
   }
 
   /** Handles a frame whose type is unknown or not allowed here. */
-  onUnexpectedFrame(mark: number): void {
-    const type = mark >>> 10;
+  onUnexpectedFrame(typeAndFlags: number): void {
+    const type = typeAndFlags >>> 10;
     const { counters } = this.#host;
     const isKnown = type >= frame.typeSetup && type <= frame.typeResumeOk;
     if (isKnown) {
@@ -97,7 +97,7 @@ export class ConnectionFrames {
       return;
     }
     counters.unknown += 1;
-    if ((mark & frame.flagIgnore) === 0) {
+    if ((typeAndFlags & frame.flagIgnore) === 0) {
       this.#host.shut(frame.connectionErrorCodes.connectionError, `frame type ${type} is not known here`);
     }
   }
@@ -130,7 +130,7 @@ export class ConnectionFrames {
       this.#effects.onPeerClosing();
       return;
     }
-    this.#host.endByPeer(code, bytesToText(bytes.subarray(at + 4, Math.min(end, at + 4 + endTextMaxBytes))));
+    this.#host.endByPeer(code, bytesToText(bytes.subarray(at + 4, Math.min(end, at + 4 + errorMessageMaxBytes))));
   }
 }
 
@@ -140,7 +140,7 @@ export interface ConnectionParts {
   readonly isClient: boolean;
 }
 
-const endTextMaxBytes = 256;
+const errorMessageMaxBytes = 256;
 
 /** Maximum KEEPALIVE data that is echoed. Other libraries send a few bytes, and scalebus probes have four. */
 const echoMaxBytes = 1024;

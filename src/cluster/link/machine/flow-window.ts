@@ -16,24 +16,24 @@ export class FlowWindow {
   isOn = false;
   readonly #sharedWindowBytes: number;
   /**
-   * Ring of the values of `#written` at each probe. `#sentAt` and `#answeredThen` are parallel to it, and hold the time
-   * and `#answered` at that probe.
+   * Ring of the values of `#written` at each probe. `#sentAt` and `#ackedAtProbe` are parallel to it, and hold the time
+   * and `#ackedBytes` at that probe.
    */
-  readonly #ends = new Float64Array(probesMax);
+  readonly #writtenAtProbe = new Float64Array(probesMax);
   readonly #sentAt = new Float64Array(probesMax);
-  readonly #answeredThen = new Float64Array(probesMax);
+  readonly #ackedAtProbe = new Float64Array(probesMax);
   /** Twice the estimated bandwidth-delay product. */
-  #deliveredBytes = 0;
+  #estimatedWindowBytes = 0;
   /** Total bytes of large payloads written. */
   #written = 0;
   /** The connection counts as shared with small frames until `#written` reaches this. */
   #sharedUntil = 0;
   /** Value of `#written` at the last echoed probe. The peer has read this many bytes. */
-  #answered = 0;
+  #ackedBytes = 0;
   /** Value of `#written` at the last probe sent. */
   #probedBytes = 0;
   #lastSent = 0;
-  #lastAnswered = 0;
+  #lastEchoed = 0;
   /** Shortest round trip seen. */
   #roundTripMs = Infinity;
 
@@ -44,7 +44,7 @@ export class FlowWindow {
 
   /** Bytes of large payloads that may be sent before the peer has read them. */
   get windowBytes(): number {
-    return Math.min(windowMaxBytes, Math.max(this.#windowMinBytes, this.#deliveredBytes));
+    return Math.min(windowMaxBytes, Math.max(this.#windowMinBytes, this.#estimatedWindowBytes));
   }
 
   /**
@@ -52,11 +52,11 @@ export class FlowWindow {
    * last probe do not count: they could fill a window that has shrunk, and no echo would ever release them.
    */
   get isOpen(): boolean {
-    return !this.isOn || this.#probedBytes - this.#answered < this.windowBytes;
+    return !this.isOn || this.#probedBytes - this.#ackedBytes < this.windowBytes;
   }
 
   get #windowMinBytes(): number {
-    return this.#written < this.#sharedUntil ? this.#sharedWindowBytes : this.#sharedWindowBytes * aloneTimes;
+    return this.#written < this.#sharedUntil ? this.#sharedWindowBytes : this.#sharedWindowBytes * unsharedFactor;
   }
 
   /** Records that a small frame was written. */
@@ -72,28 +72,28 @@ export class FlowWindow {
     this.#probedBytes = this.#written;
     this.#lastSent += 1;
     const slot = this.#lastSent % probesMax;
-    this.#ends[slot] = this.#written;
+    this.#writtenAtProbe[slot] = this.#written;
     this.#sentAt[slot] = now;
-    this.#answeredThen[slot] = this.#answered;
+    this.#ackedAtProbe[slot] = this.#ackedBytes;
     return this.#lastSent;
   }
 
   /** Handles the echo of a probe. Unknown and repeated echoes are ignored. */
   onEcho(now: MonotonicMs, probe: number): void {
-    if (probe <= this.#lastAnswered || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
+    if (probe <= this.#lastEchoed || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
     const slot = probe % probesMax;
-    this.#lastAnswered = probe;
-    this.#answered = this.#ends[slot] ?? 0;
+    this.#lastEchoed = probe;
+    this.#ackedBytes = this.#writtenAtProbe[slot] ?? 0;
     const tookMs = now - (this.#sentAt[slot] ?? 0);
     if (tookMs <= 0) return;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
-    const bytesPerMs = (this.#answered - (this.#answeredThen[slot] ?? 0)) / tookMs;
-    this.#deliveredBytes = 2 * bytesPerMs * this.#roundTripMs;
+    const bytesPerMs = (this.#ackedBytes - (this.#ackedAtProbe[slot] ?? 0)) / tookMs;
+    this.#estimatedWindowBytes = 2 * bytesPerMs * this.#roundTripMs;
   }
 }
 
 /** Factor by which the minimum window grows while no small frames share the connection. */
-const aloneTimes = 16;
+const unsharedFactor = 16;
 /** Bytes of large payloads after the last small frame until the connection no longer counts as shared. */
 const sharedBytes = 4_194_304;
 const windowMaxBytes = 16_777_216;

@@ -3,7 +3,7 @@ const lengthBytes = 3;
 /** Finds frame boundaries in a byte stream, without parsing the frames. It MUST see every byte exactly once. */
 export class FrameCutter {
   /** Bytes of the current length field received so far. `#length` is their value. */
-  #have = 0;
+  #lengthBytesRead = 0;
   #length = 0;
   #bodyLeft = 0;
 
@@ -19,18 +19,18 @@ export class FrameCutter {
     let at = 0;
     let frames = 0;
     while (at < bytes.length && frames < framesMax) {
-      if (this.#have < lengthBytes) {
+      if (this.#lengthBytesRead < lengthBytes) {
         this.#length = (this.#length << 8) | (bytes[at] ?? 0);
         this.#bodyLeft = this.#length;
-        this.#have += 1;
+        this.#lengthBytesRead += 1;
         at += 1;
       } else {
         const part = Math.min(this.#bodyLeft, bytes.length - at);
         this.#bodyLeft -= part;
         at += part;
       }
-      if (this.#have === lengthBytes && this.#bodyLeft === 0) {
-        this.#have = 0;
+      if (this.#lengthBytesRead === lengthBytes && this.#bodyLeft === 0) {
+        this.#lengthBytesRead = 0;
         this.#length = 0;
         frames += 1;
         if (at >= enoughBytes) break;

@@ -12,7 +12,7 @@ export class FrameReader {
   #scratch: Uint8Array = emptyBytes;
   #partial: Uint8Array = emptyBytes;
   /** Received bytes of the incomplete frame, including its length field. */
-  #have = 0;
+  #partialBytes = 0;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   #state: 'reading' | 'held' | 'stopped' = 'reading';
@@ -23,7 +23,8 @@ export class FrameReader {
 
   /** Reads a chunk. The bytes that `out` gets are valid only during the call. */
   read(chunk: Uint8Array, out: FrameTarget): void {
-    if (this.#state === 'reading') this.#keep(chunk, this.#readWhole(chunk, this.#finishPartial(chunk, out), out), out);
+    if (this.#state === 'reading')
+      this.#bufferRest(chunk, this.#readWhole(chunk, this.#finishPartial(chunk, out), out), out);
     else if (this.#state === 'held') this.#hold(chunk, out);
   }
 
@@ -70,26 +71,26 @@ export class FrameReader {
 
   /** Completes the frame that began in an earlier chunk. Returns the offset after it. */
   #finishPartial(chunk: Uint8Array, out: FrameTarget): number {
-    if (this.#have === 0) return 0;
+    if (this.#partialBytes === 0) return 0;
     let at = 0;
-    while (this.#have < 3 && at < chunk.length) this.#partial[this.#have++] = chunk[at++] ?? 0;
-    if (this.#have < 3) return at;
+    while (this.#partialBytes < 3 && at < chunk.length) this.#partial[this.#partialBytes++] = chunk[at++] ?? 0;
+    if (this.#partialBytes < 3) return at;
     const length = readU24(this.#partial, 0);
-    if (!this.#fits(length, out)) return at;
-    const part = Math.min(length + 3 - this.#have, chunk.length - at);
-    this.#partial.set(at === 0 && part === chunk.length ? chunk : chunk.subarray(at, at + part), this.#have);
-    this.#have += part;
-    if (this.#have === length + 3) {
+    if (!this.#ensureCapacity(length, out)) return at;
+    const part = Math.min(length + 3 - this.#partialBytes, chunk.length - at);
+    this.#partial.set(at === 0 && part === chunk.length ? chunk : chunk.subarray(at, at + part), this.#partialBytes);
+    this.#partialBytes += part;
+    if (this.#partialBytes === length + 3) {
       const whole = this.#partial;
       this.#partial = emptyBytes;
-      this.#have = 0;
+      this.#partialBytes = 0;
       out.onFrame(whole, 3, length + 3);
     }
     return at + part;
   }
 
   /** Buffers the incomplete frame at the end of the chunk. */
-  #keep(chunk: Uint8Array, at: number, out: FrameTarget): void {
+  #bufferRest(chunk: Uint8Array, at: number, out: FrameTarget): void {
     if (at >= chunk.length) return;
     const rest = chunk.subarray(at);
     if (this.#state === 'held') {
@@ -98,13 +99,13 @@ export class FrameReader {
     }
     if (this.#state === 'stopped') return;
     this.#usePartial(scratchBytes);
-    if (rest.length >= 3 && !this.#fits(readU24(rest, 0), out)) return;
+    if (rest.length >= 3 && !this.#ensureCapacity(readU24(rest, 0), out)) return;
     this.#partial.set(rest, 0);
-    this.#have = rest.length;
+    this.#partialBytes = rest.length;
   }
 
   /** Grows `#partial` for a frame of `length`. Returns false, and stops the reader, if the frame is too large. */
-  #fits(length: number, out: FrameTarget): boolean {
+  #ensureCapacity(length: number, out: FrameTarget): boolean {
     if (length > this.frameMaxBytes) {
       this.#refuse(length, out);
       return false;
@@ -112,7 +113,7 @@ export class FrameReader {
     if (this.#partial.length >= length + 3) return true;
     const needed = length + 3;
     const longer = new Uint8Array(needed > scratchMaxBytes ? needed : Math.min(scratchMaxBytes, needed * 2));
-    longer.set(this.#partial.subarray(0, this.#have));
+    longer.set(this.#partial.subarray(0, this.#partialBytes));
     this.#partial = longer;
     if (needed <= scratchMaxBytes) this.#scratch = longer;
     return true;

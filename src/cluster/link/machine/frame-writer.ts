@@ -52,11 +52,11 @@ export class FrameWriter {
 
   /** ERROR; its data is cut at `errorDataMaxBytes`. */
   error(id: number, code: number, data: Uint8Array): void {
-    const text = data.length > errorDataMaxBytes ? data.subarray(0, errorDataMaxBytes) : data;
-    let at = this.#buffer.reserve(frame.prefixBytes + 4 + text.length);
+    const body = data.length > errorDataMaxBytes ? data.subarray(0, errorDataMaxBytes) : data;
+    let at = this.#buffer.reserve(frame.prefixBytes + 4 + body.length);
     const slab = this.#buffer.slab;
-    at = frame.writePrefix(slab, at, frame.headerBytes + 4 + text.length, id, frame.typeError << 10);
-    frame.writeBytes(slab, frame.writeU32(slab, at, code), text);
+    at = frame.writePrefix(slab, at, frame.headerBytes + 4 + body.length, id, frame.typeError << 10);
+    frame.writeBytes(slab, frame.writeU32(slab, at, code), body);
   }
 
   /** KEEPALIVE. The position is 0 because resume is not supported. */

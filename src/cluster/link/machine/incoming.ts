@@ -63,28 +63,34 @@ export class Incoming {
 
   /** Handles a frame of a stream. Returns false if its type is not allowed there. */
   onFrame(id: number, bytes: Uint8Array, start: number, end: number): boolean {
-    const mark = ((bytes[start + 4] ?? 0) << 8) | (bytes[start + 5] ?? 0);
+    const typeAndFlags = ((bytes[start + 4] ?? 0) << 8) | (bytes[start + 5] ?? 0);
     const at = start + frame.headerBytes;
-    const type = mark >>> 10;
+    const type = typeAndFlags >>> 10;
     switch (type) {
       case frame.typePayload:
-        this.#onPayload(id, mark, this.#show(mark, bytes, at, end));
+        this.#onPayload(id, typeAndFlags, this.#viewPayload(typeAndFlags, bytes, at, end));
         return true;
       case frame.typeRequestResponse:
       case frame.typeRequestFnf:
-        this.#onRequest(id, mark, 1, this.#show(mark, bytes, at, end));
+        this.#onRequest(id, typeAndFlags, 1, this.#viewPayload(typeAndFlags, bytes, at, end));
         return true;
       case frame.typeRequestStream:
       case frame.typeRequestChannel:
         if (end - at < 4) this.#host.onMalformed();
-        else this.#onRequest(id, mark, frame.readI32(bytes, at), this.#show(mark, bytes, at + 4, end));
+        else
+          this.#onRequest(
+            id,
+            typeAndFlags,
+            frame.readI32(bytes, at),
+            this.#viewPayload(typeAndFlags, bytes, at + 4, end),
+          );
         return true;
       case frame.typeRequestN:
         if (end - at < 4) this.#host.onMalformed();
         else this.#onRequestN(id, frame.readI32(bytes, at));
         return true;
       case frame.typeCancel:
-        this.#known(id)?.onCancel();
+        this.#findOrCountLate(id)?.onCancel();
         return true;
       case frame.typeError:
         if (end - at < 4) this.#host.onMalformed();
@@ -107,8 +113,8 @@ export class Incoming {
    * Points the shared view at the metadata and data of a frame. Returns `undefined` if the metadata is longer than the
    * frame.
    */
-  #show(mark: number, bytes: Uint8Array, at: number, end: number): PayloadView | undefined {
-    if ((mark & frame.flagMetadata) === 0) return this.#host.view.set(bytes, at, at, end);
+  #viewPayload(typeAndFlags: number, bytes: Uint8Array, at: number, end: number): PayloadView | undefined {
+    if ((typeAndFlags & frame.flagMetadata) === 0) return this.#host.view.set(bytes, at, at, end);
     if (end - at < frame.metadataLengthBytes) return undefined;
     const dataStart = at + frame.metadataLengthBytes + frame.readU24(bytes, at);
     return dataStart > end ? undefined : this.#host.view.set(bytes, at + frame.metadataLengthBytes, dataStart, end);
@@ -118,9 +124,9 @@ export class Incoming {
    * Handles a metadata length that exceeds the frame. The connection ends, unless the frame may be ignored (Metadata
    * Optional Header).
    */
-  #onLongMetadata(mark: number): void {
+  #onLongMetadata(typeAndFlags: number): void {
     this.#host.onMalformed();
-    if ((mark & frame.flagIgnore) !== 0) return;
+    if ((typeAndFlags & frame.flagIgnore) !== 0) return;
     this.#host.shut(frame.connectionErrorCodes.connectionError, 'metadata is longer than its frame');
   }
 
@@ -130,7 +136,7 @@ export class Incoming {
       this.#settle(pending, view);
       return;
     }
-    const stream = this.#known(id);
+    const stream = this.#findOrCountLate(id);
     if (stream === undefined) return;
     if (view === undefined) {
       this.#onLongMetadata(flags);
@@ -183,16 +189,16 @@ export class Incoming {
     else stream.refuse('protocol', 'metadata after data');
   }
 
-  #onRequest(id: number, mark: number, credit: number, view: PayloadView | undefined): void {
+  #onRequest(id: number, typeAndFlags: number, credit: number, view: PayloadView | undefined): void {
     if (view === undefined) {
-      this.#onLongMetadata(mark);
+      this.#onLongMetadata(typeAndFlags);
       return;
     }
     if (this.#streams.isLocalId(id) || this.#streams.find(id) !== undefined) {
       this.#host.counters.ignored += 1;
       return;
     }
-    const type = mark >>> 10;
+    const type = typeAndFlags >>> 10;
     const refusal = view.metadataLength > this.#metadataMaxBytes ? longRefusal : this.#findRefusal(credit);
     if (refusal !== undefined) {
       if (refusal === longRefusal) this.#host.counters.oversize += 1;
@@ -204,14 +210,14 @@ export class Incoming {
     stream.isSending = type !== frame.typeRequestFnf;
     stream.isReceiving = type === frame.typeRequestChannel;
     stream.sendCredit = credit;
-    const follows = (mark & frame.flagFollows) !== 0;
+    const follows = (typeAndFlags & frame.flagFollows) !== 0;
     if (follows || stream.isSending) this.#streams.add(stream, 0);
     if (!follows) {
-      this.#begin(stream, mark);
+      this.#begin(stream, typeAndFlags);
       return;
     }
     // A channel's requester may set C in the first fragment of its request: it then counts for the whole payload.
-    this.#onFragment(stream, mark & frame.flagComplete, true, view);
+    this.#onFragment(stream, typeAndFlags & frame.flagComplete, true, view);
     if (stream.assembly !== undefined) stream.assembly.type = type;
   }
 
@@ -237,11 +243,11 @@ export class Incoming {
 
   #onRequestN(id: number, count: number): void {
     if (count < 1) this.#host.counters.ignored += 1;
-    else this.#known(id)?.onRequestN(count);
+    else this.#findOrCountLate(id)?.onRequestN(count);
   }
 
   #onError(id: number, code: number, data: Uint8Array): void {
-    const stream = this.#known(id);
+    const stream = this.#findOrCountLate(id);
     if (stream === undefined) return;
     // ERROR may only be sent to a requester, or to the responder of a channel (Stream Sequences and Lifetimes).
     if (stream.isRequester || stream.interaction === 'channel') stream.onError(code, data);
@@ -249,7 +255,7 @@ export class Incoming {
   }
 
   /** Returns the stream of an id. If it has ended, counts the frame as late and returns `undefined`. */
-  #known(id: number): RsocketStream | undefined {
+  #findOrCountLate(id: number): RsocketStream | undefined {
     const stream = this.#streams.find(id);
     if (stream === undefined) this.#host.counters.late += 1;
     return stream;

@@ -81,25 +81,25 @@ export class JoinedFrames {
     const start = headBytes + (hasMetadata ? frame.metadataLengthBytes : 0);
     const dataStart = start + (hasMetadata ? frame.readU24(bytes, headBytes) : 0);
     if (dataStart > bytes.length) return 'malformed';
-    let one = this.#unfinished.get(id);
-    if (one === undefined) {
+    let unfinished = this.#unfinished.get(id);
+    if (unfinished === undefined) {
       if (!follows) return dataStart - start > this.#options.metadataMaxBytes ? 'too-large' : bytes;
       if (this.#unfinished.size >= this.#options.streamsMax) return 'too-large';
-      one = { assembly: undefined, head: new Uint8Array(bytes.subarray(0, headBytes)) };
-      this.#unfinished.set(id, one);
+      unfinished = { assembly: undefined, head: new Uint8Array(bytes.subarray(0, headBytes)) };
+      this.#unfinished.set(id, unfinished);
     }
-    const result = this.#assemblies.add(one, flags, this.#view.set(bytes, start, dataStart, bytes.length));
+    const result = this.#assemblies.add(unfinished, flags, this.#view.set(bytes, start, dataStart, bytes.length));
     this.#view.release?.();
     if (result !== 'added') return result;
     if (follows) return undefined;
     this.#unfinished.delete(id);
-    const assembly = this.#assemblies.take(one);
-    return assembly && toFrame(one.head, assembly);
+    const assembly = this.#assemblies.take(unfinished);
+    return assembly && toFrame(unfinished.head, assembly);
   }
 
   #forget(id: number): boolean {
-    const one = this.#unfinished.get(id);
-    if (one !== undefined) this.#assemblies.take(one)?.drop();
+    const unfinished = this.#unfinished.get(id);
+    if (unfinished !== undefined) this.#assemblies.take(unfinished)?.drop();
     return this.#unfinished.delete(id);
   }
 }

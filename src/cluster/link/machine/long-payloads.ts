@@ -161,11 +161,11 @@ export class LongPayloads<T extends LongSender> {
       this.#buffer.pass(source.subarray(start, end));
       return;
     }
-    const pieceMaxBytes = this.#buffer.slabBytes >>> 1;
-    for (let from = start; from < end; from += pieceMaxBytes) {
-      const piece = source.subarray(from, Math.min(end, from + pieceMaxBytes));
-      const at = this.#buffer.reserve(piece.length);
-      this.#buffer.slab.set(piece, at);
+    const chunkMaxBytes = this.#buffer.slabBytes >>> 1;
+    for (let from = start; from < end; from += chunkMaxBytes) {
+      const chunk = source.subarray(from, Math.min(end, from + chunkMaxBytes));
+      const at = this.#buffer.reserve(chunk.length);
+      this.#buffer.slab.set(chunk, at);
     }
   }
 }

@@ -69,7 +69,7 @@ export class Outgoing {
   /** Handles the echo of a flow-control probe. */
   onProbe(now: MonotonicMs, probe: number): void {
     this.#flowWindow.onEcho(now, probe);
-    if (!this.#long.isEmpty && this.#mayPump()) this.#askFlush();
+    if (!this.#long.isEmpty && this.#mayPump()) this.#requestFlush();
   }
 
   /** True while the connection's buffer is above the high-water mark. */
@@ -116,7 +116,7 @@ export class Outgoing {
       const joined = prefix < 0 ? metadata : withPrefix(prefix, metadata);
       this.#long.add(stream, longPayload({ type, flags: 0, credit, metadata: joined, data }));
     }
-    this.#written();
+    this.#onFrameWritten();
   }
 
   /**
@@ -126,7 +126,7 @@ export class Outgoing {
   shortRequest(id: number, type: number, prefix: number, metadata: Uint8Array, data: Uint8Array): number {
     this.#writer.request(id, type, 0, prefix, metadata, data);
     this.#flowWindow.onShortFrame();
-    this.#written();
+    this.#onFrameWritten();
     return this.#buffer.encodedBytes;
   }
 
@@ -142,7 +142,7 @@ export class Outgoing {
       this.#writer.payload(stream.id, flags, metadata, data);
       this.#flowWindow.onShortFrame();
     }
-    this.#written();
+    this.#onFrameWritten();
   }
 
   /** Queues an item whose data is in two parts. */
@@ -151,7 +151,7 @@ export class Outgoing {
       stream,
       longPayload({ type: typePayload, flags: flagNext, credit: 0, metadata: emptyBytes, data }, rest),
     );
-    this.#written();
+    this.#onFrameWritten();
   }
 
   requestN(stream: RsocketStream, count: number): void {
@@ -162,29 +162,29 @@ export class Outgoing {
       return;
     }
     this.#writer.requestN(stream.id, count);
-    this.#written();
+    this.#onFrameWritten();
   }
 
   cancel(stream: RsocketStream): void {
     if (stream.requestEnd === neverWritten) return;
     this.#writer.cancel(stream.id);
-    this.#written();
+    this.#onFrameWritten();
   }
 
   error(id: number, code: number, data: Uint8Array): void {
     this.#writer.error(id, code, data);
-    this.#written();
+    this.#onFrameWritten();
   }
 
-  keepAlive(isRespondWanted: boolean, data: Uint8Array): void {
-    this.#writer.keepAlive(isRespondWanted ? flagRespond : 0, data);
-    this.#written();
+  keepAlive(needsResponse: boolean, data: Uint8Array): void {
+    this.#writer.keepAlive(needsResponse ? flagRespond : 0, data);
+    this.#onFrameWritten();
   }
 
   /** Sends an encoded frame, shorter than half a slab. */
   raw(bytes: Uint8Array): void {
     this.#writer.raw(bytes);
-    this.#written();
+    this.#onFrameWritten();
   }
 
   /** Drops the payloads of a stream that are not yet sent. */
@@ -208,16 +208,16 @@ export class Outgoing {
     if (!this.#long.isEmpty) this.#pump(now, whenSent);
     this.#buffer.flush();
     this.#isChoked = this.#target.bufferedBytes > this.#options.highWaterBytes;
-    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#flowWindow.isOpen) this.#askFlush();
-    if (!this.#isChoked && this.#waiting.length > 0) this.#relieve();
+    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#flowWindow.isOpen) this.#requestFlush();
+    if (!this.#isChoked && this.#waiting.length > 0) this.#wakeWaiting();
   }
 
   /** Releases backpressure after the operating system has taken all bytes. */
   drained(): void {
     this.#buffer.drained();
     this.#isChoked = false;
-    if (!this.#long.isEmpty) this.#askFlush();
-    this.#relieve();
+    if (!this.#long.isEmpty) this.#requestFlush();
+    this.#wakeWaiting();
   }
 
   /** Drops everything that is not yet sent. */
@@ -242,7 +242,7 @@ export class Outgoing {
     return this.#flowWindow.isOpen && this.#target.bufferedBytes < this.#options.turnMaxBytes;
   }
 
-  #relieve(): void {
+  #wakeWaiting(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const stream of waiting) {
@@ -253,13 +253,13 @@ export class Outgoing {
     }
   }
 
-  #written(): void {
+  #onFrameWritten(): void {
     if (this.#target.bufferedBytes > this.#options.highWaterBytes) this.#isChoked = true;
     this.#frames += 1;
-    if (!this.#isFlushDue) this.#askFlush(this.#frames === 1 && this.#framesBefore === 1 && this.#long.isEmpty);
+    if (!this.#isFlushDue) this.#requestFlush(this.#frames === 1 && this.#framesBefore === 1 && this.#long.isEmpty);
   }
 
-  #askFlush(isLone = false): void {
+  #requestFlush(isLone = false): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
     this.#flushSoon(isLone);

@@ -30,7 +30,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import { PayloadView } from '../../../base/payload-view.js';
 import { textToBytes } from '../../../base/text.js';
 import { finishNow, type Sliced } from '../../../base/time/slices.js';
-import type { Link, LinkEnd, Stream, StreamRequest, StreamSink } from '../api.js';
+import type { Link, LinkEndReason, Stream, StreamRequest, StreamSink } from '../api.js';
 import { ConnectionFrames, type ConnectionHost } from './connection-frames.js';
 import type { EngineEnd, RsocketEffects } from './rsocket-effects.js';
 import * as frame from './frame.js';
@@ -80,7 +80,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   readonly #incoming: Incoming;
   readonly #connection: ConnectionFrames;
   /** An already ended stream, returned for every small fire-and-forget request to avoid an allocation. */
-  readonly #ended: RsocketStream;
+  readonly #endedStream: RsocketStream;
   #now: MonotonicMs;
   #state: 'setup' | 'held' | 'open' | 'closed' = 'setup';
 
@@ -94,7 +94,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#streams = new Streams(deps.isClient, options.firstStreamId);
     this.#incoming = new Incoming({ host: this, streams: this.#streams, pool: deps.pool }, options);
     this.#connection = new ConnectionFrames(this, { effects: deps.effects, isClient: deps.isClient });
-    this.#ended = new RsocketStream(this, 0, 'fire-and-forget', true);
+    this.#endedStream = new RsocketStream(this, 0, 'fire-and-forget', true);
   }
 
   /**
@@ -181,9 +181,9 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     const isOneWay = interaction === 'fire-and-forget';
     const isResponse = interaction === 'response';
     if ((isResponse || isOneWay) && !this.#out.isLong(metadata, data)) {
-      if (isResponse) return this.#ask(tag, metadata, data, sink);
+      if (isResponse) return this.#openPendingRequest(tag, metadata, data, sink);
       this.#out.shortRequest(this.#streams.takeId(), frame.typeRequestFnf, tag, metadata, data);
-      return this.#ended;
+      return this.#endedStream;
     }
     const stream = new RsocketStream(this, this.#streams.takeId(), interaction, true);
     stream.sink = sink;
@@ -196,7 +196,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     return stream;
   }
 
-  #ask(tag: number, metadata: Uint8Array, data: Uint8Array, sink: StreamSink): Stream {
+  #openPendingRequest(tag: number, metadata: Uint8Array, data: Uint8Array, sink: StreamSink): Stream {
     const pending = new PendingRequest(this, this.#streams.takeId(), tag < 0 ? 0 : tag, sink);
     this.#streams.addPending(pending);
     pending.requestEnd = this.#out.shortRequest(pending.id, frame.typeRequestResponse, tag, metadata, data);
@@ -246,12 +246,12 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   /** Fails every open stream with this reason, because the connection has ended. Idempotent. */
-  ended(reason: LinkEnd): void {
+  ended(reason: LinkEndReason): void {
     finishNow(this.endStreams(reason));
   }
 
   /** Like `ended`, but yields after each stream. */
-  *endStreams(reason: LinkEnd): Sliced<void> {
+  *endStreams(reason: LinkEndReason): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams.all()) {
       if (stream.isListed) stream.onLinkEnd(reason, !stream.isRequester || this.#out.wasWritten(stream));
@@ -268,10 +268,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
       this.onMalformed();
       return;
     }
-    const mark = ((bytes[start + 4] ?? 0) << 8) | (bytes[start + 5] ?? 0);
-    if (this.#state === 'setup') this.#connection.onFirstFrame(id, mark, bytes.subarray(start, end));
-    else if (id === 0) this.#connection.onFrame(mark, bytes, start, end);
-    else if (!this.#incoming.onFrame(id, bytes, start, end)) this.#connection.onUnexpectedFrame(mark);
+    const typeAndFlags = ((bytes[start + 4] ?? 0) << 8) | (bytes[start + 5] ?? 0);
+    if (this.#state === 'setup') this.#connection.onFirstFrame(id, typeAndFlags, bytes.subarray(start, end));
+    else if (id === 0) this.#connection.onFrame(typeAndFlags, bytes, start, end);
+    else if (!this.#incoming.onFrame(id, bytes, start, end)) this.#connection.onUnexpectedFrame(typeAndFlags);
     this.hasReceivedFrame = true;
   }
 
@@ -294,7 +294,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   echoKeepAlive(data: Uint8Array): void {
     if (this.#state !== 'open') return;
     this.#out.keepAlive(false, data);
-    this.#checkAnswers();
+    this.#checkUnreadResponses();
   }
 
   endByPeer(code: number, text: string): void {
@@ -376,14 +376,14 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   sendErrorFrame(id: number, code: number, data: Uint8Array): void {
     if (this.#state !== 'open') return;
     this.#out.error(id, code, data);
-    this.#checkAnswers();
+    this.#checkUnreadResponses();
   }
 
   /**
    * Ends the connection if the peer provokes responses and never reads them, which would fill the memory of this
    * process.
    */
-  #checkAnswers(): void {
+  #checkUnreadResponses(): void {
     if (this.#out.isChoked && this.#out.isFull) {
       this.shut(frame.connectionErrorCodes.connectionError, 'answers are not read');
     }

@@ -13,7 +13,7 @@ export class SendBuffer {
   readonly #target: ByteTarget;
   readonly #pool: SlabPool;
   #lent: Uint8Array[] = [];
-  #handedBytes = 0;
+  #writtenBytes = 0;
   /** Start of the unwritten bytes in `slab`. They end at `#at`. */
   #start = 0;
   #at = 0;
@@ -32,12 +32,12 @@ export class SendBuffer {
 
   /** Count of all bytes encoded so far, written or not. */
   get encodedBytes(): number {
-    return this.#handedBytes + this.#at - this.#start;
+    return this.#writtenBytes + this.#at - this.#start;
   }
 
   /** Count of all bytes written to the connection so far. */
   get writtenBytes(): number {
-    return this.#handedBytes;
+    return this.#writtenBytes;
   }
 
   /** Bytes that the operating system has not taken. */
@@ -54,7 +54,7 @@ export class SendBuffer {
    * `byteCount` above the slab size gets a buffer of its own rather than an exception.
    */
   reserve(byteCount: number): number {
-    if (this.#at - this.#start >= flushBytes && this.#isFlushedBefore(byteCount)) this.flush();
+    if (this.#at - this.#start >= flushBytes && this.#shouldFlushBefore(byteCount)) this.flush();
     if (this.#at + byteCount > this.slab.length) this.#makeSpace(byteCount);
     const at = this.#at;
     if (at === this.#start) this.#pool.buffersWaiting += 1;
@@ -65,7 +65,7 @@ export class SendBuffer {
   /** Writes what is encoded, then `bytes` by reference. */
   pass(bytes: Uint8Array): void {
     this.flush();
-    this.#handedBytes += bytes.length;
+    this.#writtenBytes += bytes.length;
     this.#target.write(bytes);
   }
 
@@ -73,7 +73,7 @@ export class SendBuffer {
   flush(): void {
     if (this.#at === this.#start) return;
     const bytes = this.slab.subarray(this.#start, this.#at);
-    this.#handedBytes += bytes.length;
+    this.#writtenBytes += bytes.length;
     this.#start = this.#at;
     this.#pool.buffersWaiting -= 1;
     this.#target.write(bytes);
@@ -102,7 +102,7 @@ export class SendBuffer {
    * True if the unwritten bytes, which are at least `flushBytes`, should be written before a frame of this length is
    * added.
    */
-  #isFlushedBefore(byteCount: number): boolean {
+  #shouldFlushBefore(byteCount: number): boolean {
     if (this.#pool.buffersWaiting > fewBuffers) return false;
     return byteCount < shortFrameBytes ? this.#at - this.#start >= shortFlushBytes : byteCount < largeFrameBytes;
   }

@@ -73,8 +73,8 @@ export function decodeSetup(bytes: Uint8Array): Setup | SetupRefusal {
   const metadata = (flags & flagMetadata) === 0 ? emptyBytes : reader.bytes(reader.u24()).slice();
   const data = reader.rest().slice();
   // Both times MUST be above 0 and are signed (Setup Frame).
-  const isTimed = keepAliveMs > 0 && keepAliveMs <= int31Max && lifetimeMs > 0 && lifetimeMs <= int31Max;
-  if (!reader.ok || !isTimed) return { code: invalidSetup, text: 'malformed SETUP' };
+  const hasValidTimes = keepAliveMs > 0 && keepAliveMs <= int31Max && lifetimeMs > 0 && lifetimeMs <= int31Max;
+  if (!reader.ok || !hasValidTimes) return { code: invalidSetup, text: 'malformed SETUP' };
   return { keepAliveMs, lifetimeMs, metadataMime, dataMime, metadata, data };
 }
 

@@ -8,7 +8,7 @@ import { emptySlots } from '../../../base/collections/empty-slots.js';
 export class StreamTable<T extends { readonly id: number }> {
   #slots: (T | undefined)[] = emptySlots(slotsMin);
   #mask = slotsMin - 1;
-  readonly #others = new Map<number, T>();
+  readonly #overflow = new Map<number, T>();
   #size = 0;
 
   get size(): number {
@@ -18,7 +18,7 @@ export class StreamTable<T extends { readonly id: number }> {
   find(id: number): T | undefined {
     const found = this.#slots[(id >>> 1) & this.#mask];
     if (found !== undefined && found.id === id) return found;
-    return this.#others.size === 0 ? undefined : this.#others.get(id);
+    return this.#overflow.size === 0 ? undefined : this.#overflow.get(id);
   }
 
   /** Adds an item. Its id MUST NOT be in the table. */
@@ -34,14 +34,14 @@ export class StreamTable<T extends { readonly id: number }> {
     if (found !== undefined && found.id === id) {
       this.#slots[slot] = undefined;
       this.#size -= 1;
-    } else if (this.#others.delete(id)) {
+    } else if (this.#overflow.delete(id)) {
       this.#size -= 1;
     }
   }
 
   /** Returns a copy of all items, for the end of a connection. */
   all(): T[] {
-    const items = [...this.#others.values()];
+    const items = [...this.#overflow.values()];
     for (const item of this.#slots) if (item !== undefined) items.push(item);
     return items.toSorted((left, right) => left.id - right.id);
   }
@@ -49,7 +49,7 @@ export class StreamTable<T extends { readonly id: number }> {
   #place(item: T): void {
     const slot = (item.id >>> 1) & this.#mask;
     if (this.#slots[slot] === undefined) this.#slots[slot] = item;
-    else this.#others.set(item.id, item);
+    else this.#overflow.set(item.id, item);
   }
 
   #grow(): void {
@@ -57,7 +57,7 @@ export class StreamTable<T extends { readonly id: number }> {
     const length = this.#slots.length * 2;
     this.#slots = emptySlots(length);
     this.#mask = length - 1;
-    this.#others.clear();
+    this.#overflow.clear();
     for (const item of items) this.#place(item);
   }
 }

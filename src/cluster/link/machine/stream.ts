@@ -25,7 +25,7 @@ import {
   type IncomingStream,
   type Interaction,
   type Link,
-  type LinkEnd,
+  type LinkEndReason,
   type Stream,
   type StreamSink,
   streamErrorCodes,
@@ -166,7 +166,7 @@ export class RsocketStream implements Stream, IncomingStream {
       return;
     }
     if (this.granted === 0) {
-      this.#exceeded();
+      this.#onCreditExceeded();
       return;
     }
     this.granted -= 1;
@@ -197,7 +197,7 @@ export class RsocketStream implements Stream, IncomingStream {
   /** The peer ended the stream with an error. */
   onError(code: number, data: Uint8Array): void {
     this.end();
-    this.#tellFault({ kind: 'remote', code, data });
+    this.#notifyFailure({ kind: 'remote', code, data });
   }
 
   /** Handles the peer's CANCEL. */
@@ -239,9 +239,9 @@ export class RsocketStream implements Stream, IncomingStream {
   }
 
   /** The connection ended. */
-  onLinkEnd(reason: LinkEnd, written: boolean): void {
+  onLinkEnd(reason: LinkEndReason, written: boolean): void {
     this.end();
-    this.#tellFault({ kind: 'link', reason, written });
+    this.#notifyFailure({ kind: 'link', reason, written });
   }
 
   /** Ends both directions without a frame. */
@@ -262,7 +262,7 @@ export class RsocketStream implements Stream, IncomingStream {
     this.end();
     if (this.isRequester) this.#host.sendCancel(this);
     else this.#host.sendError(this, code, data);
-    this.#tellFault({ kind: 'remote', code, data });
+    this.#notifyFailure({ kind: 'remote', code, data });
   }
 
   #send(flags: number, metadata: Uint8Array, data: Uint8Array): void {
@@ -278,14 +278,14 @@ export class RsocketStream implements Stream, IncomingStream {
     this.sendCredit -= 1;
   }
 
-  #exceeded(): void {
+  #onCreditExceeded(): void {
     this.#host.counters.overCredit += 1;
     this.refuse('protocol', 'more items than were requested');
   }
 
-  #tellFault(fault: Parameters<StreamSink['onFail']>[0]): void {
+  #notifyFailure(failure: Parameters<StreamSink['onFail']>[0]): void {
     try {
-      this.sink.onFail(fault);
+      this.sink.onFail(failure);
     } catch (error) {
       this.#caught(error);
     }

@@ -2,7 +2,7 @@ import { after, type MonotonicMs } from '../../../base/clock.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { RateLimit } from '../../../base/time/rate-limit.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { Facts } from './facts.js';
+import type { MemberStates } from './facts.js';
 import { leafBitsMax } from './member-table.js';
 import type { Digest, RecordMessage, SuspectMessage, SyncEndMessage, SyncMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
@@ -37,7 +37,7 @@ export interface SyncPeer {
  */
 export class AntiEntropy {
   readonly #parts: SwimParts;
-  readonly #facts: Facts;
+  readonly #memberStates: MemberStates;
   readonly #outbox: Outbox;
   readonly #picked: number[] = [];
   /** Earliest time at which a differing digest triggers a request. */
@@ -48,7 +48,7 @@ export class AntiEntropy {
   #eagerAt = Number.POSITIVE_INFINITY;
   #eagerUntil: MonotonicMs;
   /** The peer of the last request, until its `sync-end` arrives. */
-  #asked: SyncPeer | undefined;
+  #pendingPeer: SyncPeer | undefined;
   /** Nodes that responded to this node's join and have not sent their members yet. */
   readonly #welcomers = new Map<string, SyncPeer>();
   #firstTries = 0;
@@ -57,17 +57,17 @@ export class AntiEntropy {
   #caughtUp = false;
   /** Hash of the table when the last request was sent. */
   #hashBefore = 0;
-  #askedAt: MonotonicMs;
+  #requestedAt: MonotonicMs;
   /** True once the response to the last request has ended. Until then, an unchanged table may only mean packet loss. */
-  #isAnswered = false;
+  #hasResponse = false;
   readonly #rate: RateLimit;
 
-  constructor(parts: SwimParts, facts: Facts, outbox: Outbox, now: MonotonicMs) {
+  constructor(parts: SwimParts, memberStates: MemberStates, outbox: Outbox, now: MonotonicMs) {
     this.#parts = parts;
-    this.#facts = facts;
+    this.#memberStates = memberStates;
     this.#outbox = outbox;
     this.#nextPullAt = now;
-    this.#askedAt = now;
+    this.#requestedAt = now;
     this.#waitMs = parts.options.syncPeriodMs;
     this.#rate = new RateLimit(parts.options.syncPacketsPerSecond);
     this.#eagerUntil = now;
@@ -80,8 +80,8 @@ export class AntiEntropy {
 
   /** True once this node knows as many members as the nodes that responded to its join. Stays false if none did. */
   get hasCaughtUp(): boolean {
-    const isTold = this.#expectedCount > 0 && this.#welcomers.size === 0;
-    this.#caughtUp ||= isTold && this.#parts.table.liveCount >= this.#expectedCount;
+    const hasAllResponses = this.#expectedCount > 0 && this.#welcomers.size === 0;
+    this.#caughtUp ||= hasAllResponses && this.#parts.table.liveCount >= this.#expectedCount;
     return this.#caughtUp;
   }
 
@@ -94,7 +94,7 @@ export class AntiEntropy {
       if (this.#welcomers.size < welcomersMax) this.#welcomers.set(peer.address, peer);
       this.#eagerAt = Math.min(this.#eagerAt, after(now, this.#firstWaitMs()));
     }
-    this.#ask(now, { peer, introduces: true }, out);
+    this.#sendRequest(now, { peer, introduces: true }, out);
   }
 
   /**
@@ -121,7 +121,7 @@ export class AntiEntropy {
     // A node that responded to the join may be overloaded or not up yet, so alternate with other members that are known
     // by now.
     const peer = isFirst && (other === undefined || this.#firstTries % 2 === 1) ? this.#nextWelcomer() : other;
-    if (peer !== undefined) this.#ask(now, { peer, introduces: isFirst }, out);
+    if (peer !== undefined) this.#sendRequest(now, { peer, introduces: isFirst }, out);
   }
 
   /** Compares a member's digest with the local one, and pulls if they differ and a request is due. */
@@ -134,26 +134,30 @@ export class AntiEntropy {
     }
     if (now < this.#mayPullAt(digest)) return;
     // Updates that are spreading will arrive by themselves. A large difference will not.
-    const isSettled = now - this.#facts.changedAt > options.gossipPeriodMs * settledRounds;
+    const isSettled = now - this.#memberStates.changedAt > options.gossipPeriodMs * settledRounds;
     if (!isSettled && Math.abs(digest.count - table.liveCount) <= smallDifference) return;
     this.pull(now, peer, out);
   }
 
   /** Requests everything that differs. */
   pull(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
-    this.#ask(now, { peer, introduces: false }, out);
+    this.#sendRequest(now, { peer, introduces: false }, out);
   }
 
-  #ask(now: MonotonicMs, question: { readonly peer: SyncPeer; readonly introduces: boolean }, out: SwimEffects): void {
+  #sendRequest(
+    now: MonotonicMs,
+    request: { readonly peer: SyncPeer; readonly introduces: boolean },
+    out: SwimEffects,
+  ): void {
     const { table, counts, options, self } = this.#parts;
-    const { peer, introduces } = question;
+    const { peer, introduces } = request;
     counts['sync-asked'] += 1;
     if (table.hash !== this.#hashBefore) this.#waitMs = options.syncPeriodMs;
-    else if (this.#isAnswered) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
+    else if (this.#hasResponse) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
     this.#nextPullAt = after(now, this.#waitMs);
-    this.#askedAt = now;
-    this.#asked = peer;
-    this.#isAnswered = false;
+    this.#requestedAt = now;
+    this.#pendingPeer = peer;
+    this.#hasResponse = false;
     this.#hashBefore = table.hash;
     // About four members per leaf. All leaves and the header must fit into one datagram.
     const fits = (options.datagramMaxBytes >= 1300 ? leafBitsMax : leafBitsMax - 2) - (introduces ? 1 : 0);
@@ -175,15 +179,15 @@ export class AntiEntropy {
   respond(now: MonotonicMs, peer: SyncPeer & { readonly head: PacketHead }, sync: SyncMessage, out: SwimEffects): void {
     const { counts, options, table } = this.#parts;
     const freePackets = Math.floor(this.#rate.available(now));
-    if (peer.slot < 0) this.#tellLaterLife(peer, out);
+    if (peer.slot < 0) this.#sendLaterGeneration(peer, out);
     // Reserve one datagram for `sync-end`, so that the response never exceeds what the length of the request allows.
-    const paidPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
-    if (peer.slot < 0 || freePackets < 1 || paidPackets < 1) {
-      counts[peer.slot >= 0 && paidPackets < 1 ? 'drop-amplifying' : 'sync-refused'] += 1;
+    const allowedPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
+    if (peer.slot < 0 || freePackets < 1 || allowedPackets < 1) {
+      counts[peer.slot >= 0 && allowedPackets < 1 ? 'drop-amplifying' : 'sync-refused'] += 1;
       return;
     }
     counts['sync-answered'] += 1;
-    const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, freePackets, paidPackets));
+    const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, freePackets, allowedPackets));
     const slots = this.#slotsThatDiffer(sync);
     const { sent, packets } = this.#outbox.stream({ ...peer, packetsMax }, this.#records(slots), out);
     this.#rate.spend(packets, now);
@@ -201,20 +205,21 @@ export class AntiEntropy {
   ended(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
     const { table } = this.#parts;
     // A member that was addressed by its host name responds from an IP address.
-    const isAnswer = this.#asked?.address === peer.address || (peer.slot >= 0 && this.#asked?.slot === peer.slot);
-    if (isAnswer) this.#asked = undefined;
-    if (isAnswer && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
+    const isResponse =
+      this.#pendingPeer?.address === peer.address || (peer.slot >= 0 && this.#pendingPeer?.slot === peer.slot);
+    if (isResponse) this.#pendingPeer = undefined;
+    if (isResponse && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
     else this.#welcomers.delete(peer.address);
     if (!this.#caughtUp) this.#expectedCount = Math.max(this.#expectedCount, end.count);
     if (this.#isEqual(end)) {
       this.#tablesAgree(now);
       return;
     }
-    if (!isAnswer) {
+    if (!isResponse) {
       this.compare(now, peer, end, out);
       return;
     }
-    this.#isAnswered = true;
+    this.#hasResponse = true;
     if (end.truncated) {
       // There is more, but a request before the first part has arrived would fetch the same part again.
       if (table.hash !== this.#hashBefore) this.pull(now, peer, out);
@@ -239,7 +244,7 @@ export class AntiEntropy {
     const { table, options } = this.#parts;
     const isFull = table.liveCount + table.goneCount >= options.membersMax;
     const isBehind = digest.count - table.liveCount > smallDifference && !isFull;
-    return isBehind ? Math.min(this.#nextPullAt, this.#askedAt + waitBehindMsMax) : this.#nextPullAt;
+    return isBehind ? Math.min(this.#nextPullAt, this.#requestedAt + waitBehindMsMax) : this.#nextPullAt;
   }
 
   /** The next of the nodes that responded to the join, round-robin. */
@@ -260,7 +265,7 @@ export class AntiEntropy {
    * Sends the sender a later epoch of its name, if one is known. A process whose clock was set back has a lower epoch
    * than its own tombstone, and only it can choose a higher one.
    */
-  #tellLaterLife(peer: SyncPeer & { readonly head: PacketHead }, out: SwimEffects): void {
+  #sendLaterGeneration(peer: SyncPeer & { readonly head: PacketHead }, out: SwimEffects): void {
     const { table } = this.#parts;
     const slot = table.findSlot(peer.head.name);
     if (slot < 0 || table.generationOf(slot).epoch <= peer.head.epoch) return;

@@ -2,7 +2,7 @@ import { hashText } from '../../../base/hash.js';
 import { must } from '../../../base/assert.js';
 
 /** One generation of a member: its description of itself during one epoch. Only the member changes it. */
-export interface MemberLife {
+export interface MemberGeneration {
   readonly name: string;
   readonly epoch: number;
   /** `host:port`. */
@@ -16,11 +16,11 @@ export interface MemberLife {
 }
 
 /**
- * Interns member names and generations (`MemberLife`) as numbers. A member table stores these numbers in typed arrays,
+ * Interns member names and generations (`MemberGeneration`) as numbers. A member table stores these numbers in typed arrays,
  * 13 bytes per member, and looks up the rest here. Nodes that are simulated in one process share one catalogue, which
  * is how 10,000 of them fit into memory.
  *
- * A slot is the number of a name, and a generation number identifies one `MemberLife`. Both are reference-counted and
+ * A slot is the number of a name, and a generation number identifies one `MemberGeneration`. Both are reference-counted and
  * reused.
  */
 export class MemberCatalogue {
@@ -31,9 +31,9 @@ export class MemberCatalogue {
   /** The most recently created generation number of each slot, or 0. */
   readonly #latest: number[] = [];
   readonly #freeSlots: number[] = [];
-  readonly #lives: (MemberLife | undefined)[] = [undefined];
-  readonly #lifeUses: number[] = [0];
-  readonly #freeLives: number[] = [];
+  readonly #generations: (MemberGeneration | undefined)[] = [undefined];
+  readonly #generationUses: number[] = [0];
+  readonly #freeGenerations: number[] = [];
 
   /** One more than the largest slot in use. */
   get capacity(): number {
@@ -79,45 +79,45 @@ export class MemberCatalogue {
     this.#freeSlots.push(slot);
   }
 
-  generationOf(life: number): MemberLife {
-    return must(this.#lives[life], 'a life that is in use');
+  generationOf(generation: number): MemberGeneration {
+    return must(this.#generations[generation], 'a life that is in use');
   }
 
   /**
    * Adds a reference to a generation and returns its number. A description equal to the slot's latest one shares its
    * number.
    */
-  retainGeneration(slot: number, life: MemberLife): number {
+  retainGeneration(slot: number, generation: MemberGeneration): number {
     const latest = this.#latest[slot] ?? 0;
-    const known = this.#lives[latest];
-    if (known !== undefined && isSameLife(known, life)) {
-      this.#lifeUses[latest] = (this.#lifeUses[latest] ?? 0) + 1;
+    const known = this.#generations[latest];
+    if (known !== undefined && isSameGeneration(known, generation)) {
+      this.#generationUses[latest] = (this.#generationUses[latest] ?? 0) + 1;
       return latest;
     }
-    const number = this.#freeLives.pop() ?? this.#lives.length;
-    this.#lives[number] = life;
-    this.#lifeUses[number] = 1;
+    const number = this.#freeGenerations.pop() ?? this.#generations.length;
+    this.#generations[number] = generation;
+    this.#generationUses[number] = 1;
     this.#latest[slot] = number;
     return number;
   }
 
   /** Adds a reference to a slot and a generation that another table already holds. Used when a table is cloned. */
-  retainBoth(slot: number, life: number): void {
+  retainBoth(slot: number, generation: number): void {
     this.#slotUses[slot] = (this.#slotUses[slot] ?? 0) + 1;
-    this.#lifeUses[life] = (this.#lifeUses[life] ?? 0) + 1;
+    this.#generationUses[generation] = (this.#generationUses[generation] ?? 0) + 1;
   }
 
-  releaseGeneration(life: number): void {
-    const uses = (this.#lifeUses[life] ?? 0) - 1;
-    this.#lifeUses[life] = uses;
+  releaseGeneration(generation: number): void {
+    const uses = (this.#generationUses[generation] ?? 0) - 1;
+    this.#generationUses[generation] = uses;
     if (uses > 0) return;
-    this.#lives[life] = undefined;
-    this.#freeLives.push(life);
+    this.#generations[generation] = undefined;
+    this.#freeGenerations.push(generation);
   }
 }
 
 /** Returns true if two descriptions are equal. */
-export function isSameLife(left: MemberLife, right: MemberLife): boolean {
+export function isSameGeneration(left: MemberGeneration, right: MemberGeneration): boolean {
   return (
     left.epoch === right.epoch &&
     left.name === right.name &&

@@ -1,12 +1,12 @@
 /** The name of a counter of the state machine. Every dropped message is counted. */
-export type SwimCount = keyof typeof atZero;
+export type SwimCount = keyof typeof zeroCounts;
 
 /** The value of each counter. Values only grow. */
 export type SwimCounts = Record<SwimCount, number>;
 
 // The names are values of a metric label, so they must not change. `stranger` is a sender that is not a member, `life`
 // a generation of a member, and `claim` a report of a new generation.
-const atZero = {
+const zeroCounts = {
   'datagrams-received': 0,
   'datagrams-sent': 0,
   'bytes-received': 0,
@@ -57,5 +57,5 @@ const atZero = {
 
 /** Returns counts that are all 0. */
 export function createSwimCounts(): SwimCounts {
-  return { ...atZero };
+  return { ...zeroCounts };
 }

@@ -30,7 +30,7 @@ export class DatagramSeal {
   readonly #labelBytes: Uint8Array;
   readonly #sessions: BoundedMap<number, Session>;
   readonly #head = new ByteWriter(64);
-  readonly #known = new ByteWriter(64);
+  readonly #associatedData = new ByteWriter(64);
   #ringVersion = -1;
   #hints: readonly number[] = [];
   /** The session with which this node currently encrypts. */
@@ -55,8 +55,8 @@ export class DatagramSeal {
 
   /** Encrypts a datagram. */
   seal(plain: Uint8Array): Uint8Array {
-    this.#followRing();
-    const own = this.#sealed >= this.#options.sealsMax || this.#own === undefined ? this.#begin() : this.#own;
+    this.#syncWithRing();
+    const own = this.#sealed >= this.#options.sealsMax || this.#own === undefined ? this.#beginSession() : this.#own;
     const head = this.#head;
     head.reset();
     head.u8(sealedMark);
@@ -77,7 +77,7 @@ export class DatagramSeal {
     const mark = reader.u8();
     if (reader.u32() !== this.#labelHash) return 'label';
     if (mark !== sealedMark) return 'plain';
-    this.#followRing();
+    this.#syncWithRing();
     const hint = reader.u8();
     const id = readSession(reader);
     const number = reader.u32();
@@ -113,7 +113,7 @@ export class DatagramSeal {
    * After a change of the key ring, forgets the sessions whose key was removed, and makes the next `seal` start a new
    * session.
    */
-  #followRing(): void {
+  #syncWithRing(): void {
     const { ring } = this.#deps;
     if (ring.version === this.#ringVersion) return;
     this.#ringVersion = ring.version;
@@ -124,7 +124,7 @@ export class DatagramSeal {
     }
   }
 
-  #begin(): { readonly id: number; readonly key: Uint8Array; readonly hint: number } {
+  #beginSession(): { readonly id: number; readonly key: Uint8Array; readonly hint: number } {
     const { secrets, ring } = this.#deps;
     const id = readSession(new ByteReader(secrets.randomBytes(sessionBytes)));
     this.#sealed = 0;
@@ -146,10 +146,10 @@ export class DatagramSeal {
   }
 
   #associated(head: Uint8Array): Uint8Array {
-    this.#known.reset();
-    this.#known.bytes(head);
-    this.#known.bytes(this.#labelBytes);
-    return this.#known.view();
+    this.#associatedData.reset();
+    this.#associatedData.bytes(head);
+    this.#associatedData.bytes(this.#labelBytes);
+    return this.#associatedData.view();
   }
 }
 

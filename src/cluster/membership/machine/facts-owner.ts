@@ -1,12 +1,12 @@
 import type { MonotonicMs } from '../../../base/clock.js';
-import type { MemberLife } from './catalogue.js';
+import type { MemberGeneration } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { RecordMessage } from './messages.js';
 
 /** Callbacks through which `Facts` notifies and queries the other parts of the state machine. */
-export interface FactsOwner {
+export interface MemberStatesOwner {
   /** Another node reports a later generation of this node's own name. */
-  onLaterOwnGeneration(now: MonotonicMs, life: MemberLife, out: SwimEffects): void;
+  onLaterOwnGeneration(now: MonotonicMs, generation: MemberGeneration, out: SwimEffects): void;
   /** True if a later generation of the member at `slot` must first be confirmed by a response from its address. */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean;
   /** True while this node refutes accusations: from when it is up until it leaves. */

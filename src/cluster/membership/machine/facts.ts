@@ -1,10 +1,10 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { Member, MemberEvent } from '../api.js';
-import { isSameLife } from './catalogue.js';
+import { isSameGeneration } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';
 import { partToBytes } from './message-codec.js';
 import { incarnationMax } from './message-fields.js';
-import type { FactsOwner } from './facts-owner.js';
+import type { MemberStatesOwner } from './facts-owner.js';
 import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.js';
 import type { Suspicion } from './suspicion.js';
 import type { SwimParts } from './swim-parts.js';
@@ -25,14 +25,14 @@ import { isConfirmed, isExtended } from './verdict.js';
  * - The incarnation of a tombstone grows too, so that an old `alive` never wins.
  * - Another node's report that a member failed or left is not enough by itself; see `confirmDeath`.
  */
-export class Facts {
+export class MemberStates {
   readonly #parts: SwimParts;
-  readonly #owner: FactsOwner;
+  readonly #owner: MemberStatesOwner;
   /** By slot: the node that reported a member's `left`, while the report still needs a second source. */
   readonly #reportedLeaves = new Map<number, string>();
   #changedAt: MonotonicMs;
 
-  constructor(parts: SwimParts, owner: FactsOwner, now: MonotonicMs) {
+  constructor(parts: SwimParts, owner: MemberStatesOwner, now: MonotonicMs) {
     this.#parts = parts;
     this.#owner = owner;
     this.#changedAt = now;
@@ -56,7 +56,7 @@ export class Facts {
     const { life, incarnation } = record;
     const { table, self, options, counts, workQueue } = this.#parts;
     if (life.name === self.life.name) {
-      this.#learnOfSelf(now, record, out);
+      this.#applyOwnRecord(now, record, out);
       return;
     }
     const slot = table.findSlot(life.name);
@@ -79,7 +79,7 @@ export class Facts {
       if (table.findStatus(slot) === 'left') this.#spread(slot);
       return;
     }
-    this.#renewBelief(now, slot, record, out);
+    this.#applyNewIncarnation(now, slot, record, out);
   }
 
   /** Applies another node's report that a member did not respond. */
@@ -235,7 +235,7 @@ export class Facts {
     out.changed({ kind, member: this.toMember(slot) });
   }
 
-  #learnOfSelf(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+  #applyOwnRecord(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
     const { life, incarnation } = record;
     const { self } = this.#parts;
     if (life.epoch > self.life.epoch) {
@@ -244,7 +244,7 @@ export class Facts {
       // This node's own announcements come back here. Anything else under its epoch did not come from it, and must be
       // overridden.
       const isOurs =
-        incarnation < self.incarnation || (incarnation === self.incarnation && isSameLife(life, self.life));
+        incarnation < self.incarnation || (incarnation === self.incarnation && isSameGeneration(life, self.life));
       if (!isOurs) this.refute(Math.min(incarnation, incarnationMax - 1));
     }
   }
@@ -252,7 +252,7 @@ export class Facts {
   #admit(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
     const slot = this.#parts.table.put(record.life, record.incarnation);
     this.#changedAt = now;
-    this.#wantMetadata(slot);
+    this.#requestMetadata(slot);
     if (record.kind === 'alive') this.#spread(slot);
     this.emit('joined', slot, out);
   }
@@ -272,12 +272,12 @@ export class Facts {
     }
     table.put(record.life, record.incarnation);
     this.#changedAt = now;
-    this.#wantMetadata(slot);
+    this.#requestMetadata(slot);
     this.#spread(slot);
     this.emit('joined', slot, out);
   }
 
-  #renewBelief(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): void {
+  #applyNewIncarnation(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): void {
     const { life, incarnation } = record;
     const { table, suspicions, counts } = this.#parts;
     const before = table.findStatus(slot);
@@ -287,7 +287,7 @@ export class Facts {
     this.#parts.peerLags.endSilence(slot);
     this.#reportedLeaves.delete(slot);
     table.put(life, incarnation);
-    if (known.metadataVersion !== life.metadataVersion) this.#wantMetadata(slot);
+    if (known.metadataVersion !== life.metadataVersion) this.#requestMetadata(slot);
     this.#spread(slot);
     if (before === 'failed') this.#parts.wrongVerdicts.add(now, slot);
     if (before === 'failed' || before === 'left') {
@@ -399,8 +399,8 @@ export class Facts {
     const { options, gossip, table, self } = this.#parts;
     // A second refusal ends a suspicion within half a second, so it counts as a full update.
     if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
-    const tellings = gossip.transmissions(table.liveCount);
-    return Math.floor(tellings * (1 - options.confirmationFactor / options.retransmitFactor));
+    const transmissions = gossip.transmissions(table.liveCount);
+    return Math.floor(transmissions * (1 - options.confirmationFactor / options.retransmitFactor));
   }
 
   #remove(now: MonotonicMs, slot: number, update: FailedMessage | LeftMessage, out: SwimEffects): void {
@@ -434,7 +434,7 @@ export class Facts {
     else gossip.add(slot, partToBytes({ kind: 'alive', life: table.generationOf(slot), incarnation }));
   }
 
-  #wantMetadata(slot: number): void {
+  #requestMetadata(slot: number): void {
     if (this.#parts.table.generationOf(slot).metadataVersion > 0) this.#parts.workQueue.queueMetadata(slot);
   }
 }

@@ -14,27 +14,27 @@ export class GossipOrder {
   readonly #random: Random;
   #bits = 0;
   #key = 0;
-  #at = 0;
+  #position = 0;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
   /**
-   * Fills `into` with the next `count` distinct slots below `capacity` that pass `isWanted`. Returns how many it found.
+   * Fills `into` with the next `count` distinct slots below `capacity` that pass `isEligible`. Returns how many it found.
    */
   pick(
     { capacity, count }: { readonly capacity: number; readonly count: number },
-    isWanted: (slot: number) => boolean,
+    isEligible: (slot: number) => boolean,
     into: number[],
   ): number {
     into.length = 0;
     if (1 << this.#bits < capacity) this.#widen(capacity);
     const size = 1 << this.#bits;
     for (let step = 0; step < size && into.length < count; step += 1) {
-      const slot = permute(this.#at, this.#bits, this.#key);
-      this.#at = (this.#at + 1) % size;
-      if (slot < capacity && isWanted(slot)) into.push(slot);
+      const slot = permute(this.#position, this.#bits, this.#key);
+      this.#position = (this.#position + 1) % size;
+      if (slot < capacity && isEligible(slot)) into.push(slot);
     }
     return into.length;
   }
@@ -43,6 +43,6 @@ export class GossipOrder {
     this.#bits = Math.max(2, this.#bits);
     while (1 << this.#bits < capacity) this.#bits += 2;
     this.#key = this.#random.below(0xffff_fffe) + 1;
-    this.#at = this.#random.below(1 << this.#bits);
+    this.#position = this.#random.below(1 << this.#bits);
   }
 }

@@ -1,7 +1,7 @@
 import { hashBytes } from '../../../base/hash.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Random } from '../../../base/random.js';
-import type { MemberLife } from './catalogue.js';
+import type { MemberGeneration } from './catalogue.js';
 
 /** The identity and metadata with which a node starts. */
 export interface SwimIdentity {
@@ -19,38 +19,47 @@ export interface SwimIdentity {
  * one if that is larger. Ten random low bits distinguish two generations that start in the same millisecond.
  */
 export function drawEpoch(wallMs: number, lastEpoch: number, random: Random): number {
-  const base = Math.max(Math.floor(wallMs), Math.floor(lastEpoch / lowBits) + 1);
-  return base * lowBits + random.below(lowBits);
+  const base = Math.max(Math.floor(wallMs), Math.floor(lastEpoch / randomRange) + 1);
+  return base * randomRange + random.below(randomRange);
 }
 
 /** Returns true if an epoch above this one can still be encoded. */
 export function hasEpochAbove(epoch: number): boolean {
-  return epoch <= Number.MAX_SAFE_INTEGER - lowBits * 2;
+  return epoch <= Number.MAX_SAFE_INTEGER - randomRange * 2;
 }
 
-const lowBits = 1024;
+const randomRange = 1024;
 
 /**
  * This node's own generation (one run under its name, identified by the epoch) and incarnation. Only this class changes
  * them.
  */
 export class SelfState {
-  #life: MemberLife;
+  #generation: MemberGeneration;
   #incarnation = 0;
   #metadata: Uint8Array;
   #shownMetadata: Uint8Array;
 
   constructor(identity: SwimIdentity) {
     const { name, epoch, address, wireMin, wireMax, metadata } = identity;
-    const life = { name, epoch, address, wireMin, wireMax, metadataVersion: 0, metadataHash: 0, metadataBytes: 0 };
-    this.#life = life;
+    const generation = {
+      name,
+      epoch,
+      address,
+      wireMin,
+      wireMax,
+      metadataVersion: 0,
+      metadataHash: 0,
+      metadataBytes: 0,
+    };
+    this.#generation = generation;
     this.#metadata = emptyBytes;
     this.#shownMetadata = emptyBytes;
     if (metadata.length > 0) this.changeMetadata(metadata);
   }
 
-  get life(): MemberLife {
-    return this.#life;
+  get life(): MemberGeneration {
+    return this.#generation;
   }
 
   get incarnation(): number {
@@ -76,8 +85,8 @@ export class SelfState {
     this.#incarnation += 1;
     this.#metadata = metadata.slice();
     this.#shownMetadata = metadata.slice();
-    this.#life = {
-      ...this.#life,
+    this.#generation = {
+      ...this.#generation,
       metadataVersion: this.#incarnation,
       metadataHash: hashBytes(metadata),
       metadataBytes: metadata.length,
@@ -86,8 +95,8 @@ export class SelfState {
 
   /** Starts a new generation with the same name and metadata, and resets the incarnation. */
   startNewGeneration(epoch: number): void {
-    const hasMetadata = this.#life.metadataVersion > 0;
+    const hasMetadata = this.#generation.metadataVersion > 0;
     this.#incarnation = hasMetadata ? 1 : 0;
-    this.#life = { ...this.#life, epoch, metadataVersion: this.#incarnation };
+    this.#generation = { ...this.#generation, epoch, metadataVersion: this.#incarnation };
   }
 }

@@ -1,9 +1,9 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { MemberLife } from './catalogue.js';
-import type { SwimEffects, SwimFault, SwimPhase } from './swim-effects.js';
-import type { Facts } from './facts.js';
+import type { MemberGeneration } from './catalogue.js';
+import type { SwimEffects, SwimError, SwimPhase } from './swim-effects.js';
+import type { MemberStates } from './facts.js';
 import { drawEpoch, hasEpochAbove } from './identity.js';
-import type { JoinMessage, KnownLife, WelcomeMessage } from './messages.js';
+import type { JoinMessage, KnownGeneration, WelcomeMessage } from './messages.js';
 import type { AntiEntropy, SyncPeer } from './anti-entropy.js';
 import { NameCheck, type NameVerdict } from './name-check.js';
 import type { Outbox } from './outbox.js';
@@ -11,7 +11,7 @@ import type { SwimParts } from './swim-parts.js';
 
 export interface JoinerDeps {
   readonly parts: SwimParts;
-  readonly memberStates: Facts;
+  readonly memberStates: MemberStates;
   readonly outbox: Outbox;
   readonly antiEntropy: AntiEntropy;
   readonly now: MonotonicMs;
@@ -59,11 +59,11 @@ export class Joiner {
     return this.#check.nextAt;
   }
 
-  /** Changes the phase and notifies the driver. `fault` is the reason for `refused` or `deposed`. */
-  enter(phase: SwimPhase, fault: SwimFault | undefined, out: SwimEffects): void {
+  /** Changes the phase and notifies the driver. `error` is the reason for `refused` or `deposed`. */
+  enter(phase: SwimPhase, error: SwimError | undefined, out: SwimEffects): void {
     if (phase === this.#phase) return;
     this.#phase = phase;
-    out.phased(phase, fault);
+    out.phased(phase, error);
   }
 
   /** Sends `join` to each address. The first call starts the `joining` phase. */
@@ -96,50 +96,50 @@ export class Joiner {
     const { table } = this.#deps.parts;
     const { liveCount: count, hash } = table;
     const { name } = join.life;
-    const inTable = this.#phase === 'up' ? this.#knownOf(name) : this.#knownOfOther(name);
-    const known = inTable ?? this.#forgottenLife(join.life);
+    const inTable = this.#phase === 'up' ? this.#findKnown(name) : this.#findKnownExceptSelf(name);
+    const known = inTable ?? this.#findForgottenGeneration(join.life);
     this.#deps.outbox.toAddress(from, -1, [{ kind: 'welcome', nonce: join.nonce, count, hash, known }], out);
   }
 
   /** Handles the response to a `join`. `peer.slot` is -1 if the sender is not in the member table. */
   onWelcome(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
     if (welcome.nonce !== this.#nonce) return;
-    if (this.#phase === 'joining') this.#judgeJoin(now, peer, welcome, out);
-    else if (this.#phase === 'up') this.#judgeUp(now, peer, welcome, out);
+    if (this.#phase === 'joining') this.#onWelcomeWhileJoining(now, peer, welcome, out);
+    else if (this.#phase === 'up') this.#onWelcomeWhileUp(now, peer, welcome, out);
   }
 
   /** Handles a version notice. A joining node is refused if it has no wire version in common with the sender. */
-  incompatible(other: Omit<Extract<SwimFault, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
+  incompatible(other: Omit<Extract<SwimError, { kind: 'incompatible' }>, 'kind'>, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#deps.parts.self.life;
-    const isTrue = other.wireMin > wireMax || other.wireMax < wireMin;
-    if (this.#phase === 'joining' && isTrue) this.enter('refused', { kind: 'incompatible', ...other }, out);
+    const hasNoCommonVersion = other.wireMin > wireMax || other.wireMax < wireMin;
+    if (this.#phase === 'joining' && hasNoCommonVersion) this.enter('refused', { kind: 'incompatible', ...other }, out);
   }
 
   /** Handles a report of a later generation of this node's own name. */
-  onLaterOwnGeneration(now: MonotonicMs, life: MemberLife, out: SwimEffects): void {
+  onLaterOwnGeneration(now: MonotonicMs, generation: MemberGeneration, out: SwimEffects): void {
     const { parts } = this.#deps;
-    if (life.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;
-    if (life.address !== parts.self.life.address) {
-      this.#check.start(now, life, out);
+    if (generation.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;
+    if (generation.address !== parts.self.life.address) {
+      this.#check.start(now, generation, out);
       return;
     }
     // No other node can be at our own address. The report is forged, or comes from an earlier run whose clock was
     // ahead. A genuine report is repeated, so it is safe to skip this one.
     if (now < this.#mayRenewAt) return;
     this.#mayRenewAt = after(now, renewEveryMs);
-    this.#renewEpoch(life.epoch, out);
+    this.#renewEpoch(generation.epoch, out);
   }
 
   acked(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
-    return this.#judgeCheck(now, this.#check.acked(seq), out);
+    return this.#applyNameVerdict(now, this.#check.acked(seq), out);
   }
 
   gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
-    return this.#judgeCheck(now, this.#check.gone(seq), out);
+    return this.#applyNameVerdict(now, this.#check.gone(seq), out);
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    this.#judgeCheck(now, this.#check.tick(now, out), out);
+    this.#applyNameVerdict(now, this.#check.tick(now, out), out);
   }
 
   slip(byMs: number): void {
@@ -156,7 +156,7 @@ export class Joiner {
     return this.#phase === 'up';
   }
 
-  #judgeJoin(now: MonotonicMs, peer: SyncPeer, { known }: WelcomeMessage, out: SwimEffects): void {
+  #onWelcomeWhileJoining(now: MonotonicMs, peer: SyncPeer, { known }: WelcomeMessage, out: SwimEffects): void {
     this.#welcomer = peer;
     if (this.#check.isRunning) return;
     const { life } = this.#deps.parts.self;
@@ -173,7 +173,7 @@ export class Joiner {
     this.comeUp(now, out);
   }
 
-  #judgeUp(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
+  #onWelcomeWhileUp(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
     const { parts, memberStates, antiEntropy } = this.#deps;
     const { known } = welcome;
     const { life, incarnation } = parts.self;
@@ -191,7 +191,7 @@ export class Joiner {
     this.#deps.antiEntropy.pullFirst(now, peer, out);
   }
 
-  #judgeCheck(now: MonotonicMs, verdict: NameVerdict | undefined, out: SwimEffects): boolean {
+  #applyNameVerdict(now: MonotonicMs, verdict: NameVerdict | undefined, out: SwimEffects): boolean {
     if (verdict === undefined) return false;
     const { other, kind } = verdict;
     if (kind === 'silent') {
@@ -199,9 +199,9 @@ export class Joiner {
       this.comeUp(now, out);
       return true;
     }
-    const fault = { kind: 'name-taken', address: other.address, epoch: other.epoch } as const;
-    if (this.#phase === 'joining') this.enter('refused', fault, out);
-    else if (this.#phase === 'up') this.enter('deposed', fault, out);
+    const error = { kind: 'name-taken', address: other.address, epoch: other.epoch } as const;
+    if (this.#phase === 'joining') this.enter('refused', error, out);
+    else if (this.#phase === 'up') this.enter('deposed', error, out);
     return true;
   }
 
@@ -218,7 +218,7 @@ export class Joiner {
     memberStates.emit('updated', parts.table.findSlot(parts.self.life.name), out);
   }
 
-  #knownOf(name: string): KnownLife | undefined {
+  #findKnown(name: string): KnownGeneration | undefined {
     const { table } = this.#deps.parts;
     const slot = table.findSlot(name);
     const status = slot < 0 ? undefined : table.findStatus(slot);
@@ -231,17 +231,17 @@ export class Joiner {
    * Returns a later generation of the name that the table has already forgotten, if any. It makes a node whose clock
    * was set back take a higher epoch.
    */
-  #forgottenLife({ name, epoch, address }: MemberLife): KnownLife | undefined {
+  #findForgottenGeneration({ name, epoch, address }: MemberGeneration): KnownGeneration | undefined {
     const lastEpoch = this.#deps.parts.lastEpochs.find(name);
     return lastEpoch > epoch ? { status: 'failed', epoch: lastEpoch, incarnation: 0, address } : undefined;
   }
 
   /**
-   * Like `#knownOf`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
+   * Like `#findKnown`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
    * the same name, the first to be up wins.
    */
-  #knownOfOther(name: string): KnownLife | undefined {
-    return name === this.#deps.parts.self.life.name ? undefined : this.#knownOf(name);
+  #findKnownExceptSelf(name: string): KnownGeneration | undefined {
+    return name === this.#deps.parts.self.life.name ? undefined : this.#findKnown(name);
   }
 }
 

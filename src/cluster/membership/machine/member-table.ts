@@ -1,7 +1,7 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import { addHash } from '../../../base/hash.js';
 import type { MemberStatus } from '../api.js';
-import type { MemberCatalogue, MemberLife } from './catalogue.js';
+import type { MemberCatalogue, MemberGeneration } from './catalogue.js';
 
 /**
  * Log2 of the number of leaves of the digest. With 10,000 members a leaf covers about forty, which are all sent if one
@@ -29,9 +29,9 @@ export class MemberTable {
   #status = new Uint8Array(16);
   #incarnation = new Uint32Array(16);
   /** By slot: the incarnation that the member itself last announced. */
-  #stated = new Uint32Array(16);
+  #announcedIncarnation = new Uint32Array(16);
   /** By slot: the catalogue's number for the member's generation. The table holds one reference to it. */
-  #life = new Uint32Array(16);
+  #generation = new Uint32Array(16);
   #hash = 0;
   #live = 0;
   #suspects = 0;
@@ -92,11 +92,11 @@ export class MemberTable {
    * `incarnationOf` above it.
    */
   announcedIncarnationOf(slot: number): number {
-    return this.#stated[slot] ?? 0;
+    return this.#announcedIncarnation[slot] ?? 0;
   }
 
-  generationOf(slot: number): MemberLife {
-    return this.#catalogue.generationOf(this.#life[slot] ?? 0);
+  generationOf(slot: number): MemberGeneration {
+    return this.#catalogue.generationOf(this.#generation[slot] ?? 0);
   }
 
   nameOf(slot: number): string {
@@ -124,16 +124,16 @@ export class MemberTable {
   }
 
   /** Stores a new member, a new generation of one, or a newer announcement, and marks it as alive. Returns its slot. */
-  put(life: MemberLife, incarnation: number): number {
-    const known = this.findSlot(life.name);
-    const slot = known >= 0 ? known : this.#catalogue.retainSlot(life.name);
+  put(generation: MemberGeneration, incarnation: number): number {
+    const known = this.findSlot(generation.name);
+    const slot = known >= 0 ? known : this.#catalogue.retainSlot(generation.name);
     this.#reserve(slot);
     if (known >= 0) this.#count(slot, -1);
-    const number = this.#catalogue.retainGeneration(slot, life);
-    if (known >= 0) this.#catalogue.releaseGeneration(this.#life[slot] ?? 0);
-    this.#life[slot] = number;
+    const number = this.#catalogue.retainGeneration(slot, generation);
+    if (known >= 0) this.#catalogue.releaseGeneration(this.#generation[slot] ?? 0);
+    this.#generation[slot] = number;
     this.#incarnation[slot] = incarnation;
-    this.#stated[slot] = incarnation;
+    this.#announcedIncarnation[slot] = incarnation;
     this.#status[slot] = aliveCode;
     this.#goneAt.delete(slot);
     this.#count(slot, 1);
@@ -156,9 +156,9 @@ export class MemberTable {
   forget(slot: number): void {
     this.#count(slot, -1);
     this.#goneAt.delete(slot);
-    this.#catalogue.releaseGeneration(this.#life[slot] ?? 0);
+    this.#catalogue.releaseGeneration(this.#generation[slot] ?? 0);
     this.#status[slot] = 0;
-    this.#life[slot] = 0;
+    this.#generation[slot] = 0;
     this.#catalogue.releaseSlot(slot);
   }
 
@@ -174,15 +174,15 @@ export class MemberTable {
   copyFrom(other: MemberTable): void {
     this.#status = other.#status.slice();
     this.#incarnation = other.#incarnation.slice();
-    this.#stated = other.#stated.slice();
-    this.#life = other.#life.slice();
+    this.#announcedIncarnation = other.#announcedIncarnation.slice();
+    this.#generation = other.#generation.slice();
     this.#leaves.set(other.#leaves);
     this.#hash = other.#hash;
     this.#live = other.#live;
     this.#suspects = other.#suspects;
     for (const [slot, at] of other.#goneAt) this.#goneAt.set(slot, at);
     for (let slot = 0; slot < this.#status.length; slot += 1) {
-      if ((this.#status[slot] ?? 0) !== 0) this.#catalogue.retainBoth(slot, this.#life[slot] ?? 0);
+      if ((this.#status[slot] ?? 0) !== 0) this.#catalogue.retainBoth(slot, this.#generation[slot] ?? 0);
     }
   }
 
@@ -205,8 +205,8 @@ export class MemberTable {
     const size = Math.max(slot + 1, this.#status.length * 2);
     this.#status = grow(this.#status, new Uint8Array(size));
     this.#incarnation = grow(this.#incarnation, new Uint32Array(size));
-    this.#stated = grow(this.#stated, new Uint32Array(size));
-    this.#life = grow(this.#life, new Uint32Array(size));
+    this.#announcedIncarnation = grow(this.#announcedIncarnation, new Uint32Array(size));
+    this.#generation = grow(this.#generation, new Uint32Array(size));
   }
 }
 

@@ -15,7 +15,7 @@ import {
   writeAccusation,
   writeId,
   writeKnown,
-  writeLife,
+  writeRecord,
   writeTables,
 } from './message-fields.js';
 import type { SwimMessage } from './messages.js';
@@ -126,7 +126,7 @@ function encodeUpdate(writer: ByteWriter, message: OfKind<UpdateKind>): void {
   switch (message.kind) {
     case 'alive':
     case 'record':
-      return writeLife(writer, message.life, message.incarnation);
+      return writeRecord(writer, message.life, message.incarnation);
     case 'suspect':
     case 'failed':
       writeAccusation(writer, message);
@@ -142,7 +142,7 @@ function encodeTable(writer: ByteWriter, message: OfKind<TableKind>): void {
   switch (message.kind) {
     case 'join':
       writer.u32(message.nonce);
-      return writeLife(writer, message.life, message.incarnation);
+      return writeRecord(writer, message.life, message.incarnation);
     case 'welcome':
       writer.u32(message.nonce);
       writer.varint(message.count);

@@ -2,9 +2,9 @@ import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { isNodeName } from '../../../base/ids.js';
 import { memberMetadataBytesMax, nodeNameBytesMax } from '../../../base/limits.js';
 import type { MemberStatus } from '../api.js';
-import type { MemberLife } from './catalogue.js';
+import type { MemberGeneration } from './catalogue.js';
 import { leafBitsMax } from './member-table.js';
-import type { Accusation, KnownLife, NumberedDigest, SyncMessage } from './messages.js';
+import type { Accusation, KnownGeneration, NumberedDigest, SyncMessage } from './messages.js';
 
 /**
  * Encoding of the fields that several SWIM messages share. A value out of range makes the reader fail, so that the
@@ -77,20 +77,20 @@ export function writeAccusation(writer: ByteWriter, accusation: Accusation): voi
 }
 
 /** Writes a member's generation with its incarnation. */
-export function writeLife(writer: ByteWriter, life: MemberLife, incarnation: number): void {
-  writeId(writer, life.name, life.epoch);
+export function writeRecord(writer: ByteWriter, generation: MemberGeneration, incarnation: number): void {
+  writeId(writer, generation.name, generation.epoch);
   writer.varint(incarnation);
-  writer.text(life.address);
-  writer.u8(life.wireMin);
-  writer.u8(life.wireMax);
-  writer.varint(life.metadataVersion);
-  if (life.metadataVersion === 0) return;
-  writer.u32(life.metadataHash);
-  writer.varint(life.metadataBytes);
+  writer.text(generation.address);
+  writer.u8(generation.wireMin);
+  writer.u8(generation.wireMax);
+  writer.varint(generation.metadataVersion);
+  if (generation.metadataVersion === 0) return;
+  writer.u32(generation.metadataHash);
+  writer.varint(generation.metadataBytes);
 }
 
-/** Reads what `writeLife` wrote. */
-export function readRecord(reader: ByteReader): { life: MemberLife; incarnation: number } {
+/** Reads what `writeRecord` wrote. */
+export function readRecord(reader: ByteReader): { life: MemberGeneration; incarnation: number } {
   const name = readName(reader);
   const epoch = readEpoch(reader);
   const incarnation = readIncarnation(reader);
@@ -133,7 +133,7 @@ const noTables: readonly NumberedDigest[] = [];
 const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'failed', 'left'];
 
 /** Writes the `known` field of a `welcome`. A status byte of 0 means that the name is unknown. */
-export function writeKnown(writer: ByteWriter, known: KnownLife | undefined): void {
+export function writeKnown(writer: ByteWriter, known: KnownGeneration | undefined): void {
   writer.u8(known === undefined ? 0 : 1 + statuses.indexOf(known.status));
   if (known === undefined) return;
   writeEpoch(writer, known.epoch);
@@ -142,7 +142,7 @@ export function writeKnown(writer: ByteWriter, known: KnownLife | undefined): vo
 }
 
 /** Reads what `writeKnown` wrote. */
-export function readKnown(reader: ByteReader): KnownLife | undefined {
+export function readKnown(reader: ByteReader): KnownGeneration | undefined {
   const code = reader.u8();
   if (code === 0) return undefined;
   const status = statuses[code - 1];

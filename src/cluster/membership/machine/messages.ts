@@ -1,11 +1,11 @@
 import type { MemberStatus, TableDigest } from '../api.js';
-import type { MemberLife } from './catalogue.js';
+import type { MemberGeneration } from './catalogue.js';
 
 /** One part of a datagram. A datagram carries several independent parts. */
 export type SwimMessage =
   | PingMessage
   | AckMessage
-  | AskMessage
+  | PingRequestMessage
   | NackMessage
   | GoneMessage
   | RecordMessage
@@ -16,7 +16,7 @@ export type SwimMessage =
   | WelcomeMessage
   | SyncMessage
   | SyncEndMessage
-  | MetadataWantedMessage
+  | MetadataRequestMessage
   | MetadataMessage
   | PadMessage
   | SpreadMessage
@@ -54,7 +54,7 @@ export interface NumberedDigest extends TableDigest {
 /**
  * SWIM's ping-req: the receiver pings a member for the sender, and sends `nack` if there is no response after `nackMs`.
  */
-export interface AskMessage {
+export interface PingRequestMessage {
   readonly kind: 'ask';
   readonly seq: number;
   readonly name: string;
@@ -85,7 +85,7 @@ export interface GoneMessage {
  */
 export interface RecordMessage {
   readonly kind: 'alive' | 'record';
-  readonly life: MemberLife;
+  readonly life: MemberGeneration;
   readonly incarnation: number;
 }
 
@@ -122,7 +122,7 @@ export interface LeftMessage {
 export interface JoinMessage {
   readonly kind: 'join';
   readonly nonce: number;
-  readonly life: MemberLife;
+  readonly life: MemberGeneration;
   readonly incarnation: number;
 }
 
@@ -130,11 +130,11 @@ export interface JoinMessage {
 export interface WelcomeMessage extends Digest {
   readonly kind: 'welcome';
   readonly nonce: number;
-  readonly known: KnownLife | undefined;
+  readonly known: KnownGeneration | undefined;
 }
 
 /** The responder's entry for the name in a `join`. */
-export interface KnownLife {
+export interface KnownGeneration {
   readonly epoch: number;
   readonly incarnation: number;
   readonly status: MemberStatus;
@@ -156,7 +156,7 @@ export interface SyncEndMessage extends Digest {
 }
 
 /** Requests a range of a member's metadata. */
-export interface MetadataWantedMessage {
+export interface MetadataRequestMessage {
   readonly kind: 'metadata-wanted';
   readonly name: string;
   readonly epoch: number;

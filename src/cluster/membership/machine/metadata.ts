@@ -3,8 +3,8 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { hashBytes } from '../../../base/hash.js';
 import type { SyncPeer } from './anti-entropy.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { Facts } from './facts.js';
-import type { MetadataMessage, MetadataWantedMessage } from './messages.js';
+import type { MemberStates } from './facts.js';
+import type { MetadataMessage, MetadataRequestMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 import { pickSlots } from './probe-order.js';
@@ -34,24 +34,24 @@ interface Pull {
  *
  * A fetch requests fixed-size ranges in a sliding window. The first attempt goes to the member itself, and every second
  * retry to a random alive member. The fetch ends when the content is complete, after `triesMax` retries without
- * progress, or after `brokenMax` hash mismatches.
+ * progress, or after `mismatchesMax` hash mismatches.
  *
  * Invariant: content is cached only if it matches the gossiped hash, and is returned only while its epoch and version
  * are those in the member table.
  */
 export class Metadata {
   readonly #parts: SwimParts;
-  readonly #facts: Facts;
+  readonly #memberStates: MemberStates;
   readonly #outbox: Outbox;
   /** Verified metadata by slot. An entry may be of an older version than the member table lists. */
-  readonly #held = new Map<number, { readonly epoch: number; readonly version: number; readonly bytes: Uint8Array }>();
+  readonly #cache = new Map<number, { readonly epoch: number; readonly version: number; readonly bytes: Uint8Array }>();
   /** Fetches in progress, by slot. */
   readonly #pulls = new Map<number, Pull>();
   readonly #picked: number[] = [];
 
-  constructor(parts: SwimParts, facts: Facts, outbox: Outbox) {
+  constructor(parts: SwimParts, memberStates: MemberStates, outbox: Outbox) {
     this.#parts = parts;
-    this.#facts = facts;
+    this.#memberStates = memberStates;
     this.#outbox = outbox;
   }
 
@@ -64,11 +64,11 @@ export class Metadata {
   /** A member's current metadata, if it was fetched. */
   find(slot: number): Uint8Array | undefined {
     const { table, self } = this.#parts;
-    const life = table.generationOf(slot);
-    if (life.name === self.life.name) return self.metadata;
-    if (life.metadataVersion === 0) return emptyBytes;
-    const held = this.#held.get(slot);
-    return held?.epoch === life.epoch && held.version === life.metadataVersion ? held.bytes : undefined;
+    const generation = table.generationOf(slot);
+    if (generation.name === self.life.name) return self.metadata;
+    if (generation.metadataVersion === 0) return emptyBytes;
+    const held = this.#cache.get(slot);
+    return held?.epoch === generation.epoch && held.version === generation.metadataVersion ? held.bytes : undefined;
   }
 
   /** Starts queued fetches, up to `pullsMax` in progress. */
@@ -85,29 +85,34 @@ export class Metadata {
       const pull = { slot, epoch, version, bytes, got, missing: ranges, next: 0, retryAt: now, tries: 0, broken: 0 };
       this.#pulls.set(slot, pull);
       if (ranges === 0) this.#finish(now, pull, out);
-      else this.#askAgain(now, pull, out);
+      else this.#requestMissing(now, pull, out);
     }
   }
 
   /** Responds to a request for a range. Requests of unknown senders are dropped. */
-  respond(asker: SyncPeer, wanted: MetadataWantedMessage, out: SwimEffects): void {
+  respond(requester: SyncPeer, request: MetadataRequestMessage, out: SwimEffects): void {
     const { table, counts } = this.#parts;
-    const slot = table.findSlot(wanted.name);
-    if (asker.slot < 0 || slot < 0) {
+    const slot = table.findSlot(request.name);
+    if (requester.slot < 0 || slot < 0) {
       counts['drop-stranger'] += 1;
       return;
     }
-    const life = table.generationOf(slot);
+    const generation = table.generationOf(slot);
     const bytes = this.find(slot);
-    const isCurrent = life.epoch === wanted.epoch && life.metadataVersion === wanted.version;
-    if (bytes === undefined || !isCurrent || wanted.offset >= bytes.length) return;
-    const { name, epoch, version, offset } = wanted;
-    if ((asker.answerBytesMax ?? Number.POSITIVE_INFINITY) < this.#rangeBytes + rangeHeadBytes) {
+    const isCurrent = generation.epoch === request.epoch && generation.metadataVersion === request.version;
+    if (bytes === undefined || !isCurrent || request.offset >= bytes.length) return;
+    const { name, epoch, version, offset } = request;
+    if ((requester.answerBytesMax ?? Number.POSITIVE_INFINITY) < this.#rangeBytes + rangeHeadBytes) {
       counts['drop-amplifying'] += 1;
       return;
     }
     const range = bytes.subarray(offset, offset + this.#rangeBytes);
-    this.#outbox.toAddress(asker.address, -1, [{ kind: 'metadata', name, epoch, version, offset, bytes: range }], out);
+    this.#outbox.toAddress(
+      requester.address,
+      -1,
+      [{ kind: 'metadata', name, epoch, version, offset, bytes: range }],
+      out,
+    );
   }
 
   /** Handles a received range. Ranges may arrive in any order. */
@@ -128,7 +133,7 @@ export class Metadata {
       this.#finish(now, pull, out);
       this.begin(now, out);
     } else if (pull.next < pull.got.length) {
-      this.#ask(pull, pull.slot, pull.next++, out);
+      this.#requestRange(pull, pull.slot, pull.next++, out);
     }
   }
 
@@ -136,19 +141,19 @@ export class Metadata {
     for (const pull of this.#pulls.values()) {
       if (now < pull.retryAt) continue;
       pull.tries += 1;
-      if (pull.tries > triesMax || !this.#isWanted(pull)) {
+      if (pull.tries > triesMax || !this.#isCurrent(pull)) {
         // Abandon the fetch. The member's next change starts a new one.
         this.#pulls.delete(pull.slot);
         this.begin(now, out);
       } else {
-        this.#askAgain(now, pull, out);
+        this.#requestMissing(now, pull, out);
       }
     }
   }
 
   /** Drops the metadata of a member that is gone. */
   forget(slot: number): void {
-    this.#held.delete(slot);
+    this.#cache.delete(slot);
     this.#pulls.delete(slot);
   }
 
@@ -156,15 +161,15 @@ export class Metadata {
     return this.#parts.options.pingTimeoutMs;
   }
 
-  #isWanted(pull: Pull): boolean {
+  #isCurrent(pull: Pull): boolean {
     const { table } = this.#parts;
     if (!table.isLive(pull.slot)) return false;
-    const life = table.generationOf(pull.slot);
-    return life.epoch === pull.epoch && life.metadataVersion === pull.version;
+    const generation = table.generationOf(pull.slot);
+    return generation.epoch === pull.epoch && generation.metadataVersion === pull.version;
   }
 
   /** Requests the first missing ranges. Each one that arrives requests one more. */
-  #askAgain(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
+  #requestMissing(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
     const { table, random, self } = this.#parts;
     pull.retryAt = after(now, this.#retryMs * (pull.tries + 1));
     let from = pull.slot;
@@ -176,19 +181,19 @@ export class Metadata {
     let left = windowRanges;
     for (let index = 0; index < pull.got.length && left > 0; index += 1) {
       if (pull.got[index] !== 0) continue;
-      this.#ask(pull, from, index, out);
+      this.#requestRange(pull, from, index, out);
       pull.next = Math.max(pull.next, index + 1);
       left -= 1;
     }
   }
 
-  #ask(pull: Pull, from: number, index: number, out: SwimEffects): void {
+  #requestRange(pull: Pull, from: number, index: number, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     counts['metadata-asked'] += 1;
     const { epoch, version } = pull;
     const offset = index * this.#rangeBytes;
-    const wanted = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
-    this.#outbox.sendRequest({ address: table.generationOf(from).address, slot: -1, share: 0.3 }, [wanted], out);
+    const request = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
+    this.#outbox.sendRequest({ address: table.generationOf(from).address, slot: -1, share: 0.3 }, [request], out);
   }
 
   /**
@@ -201,19 +206,19 @@ export class Metadata {
 
   #finish(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
     const { table, counts } = this.#parts;
-    if (this.#isWanted(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {
+    if (this.#isCurrent(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {
       counts['metadata-broken'] += 1;
       pull.broken += 1;
-      if (pull.broken < brokenMax && pull.got.length > 0) {
+      if (pull.broken < mismatchesMax && pull.got.length > 0) {
         pull.got.fill(0);
         pull.missing = pull.got.length;
-        this.#askAgain(now, pull, out);
+        this.#requestMissing(now, pull, out);
         return;
       }
-    } else if (this.#isWanted(pull)) {
+    } else if (this.#isCurrent(pull)) {
       counts['metadata-pulled'] += 1;
-      this.#held.set(pull.slot, { epoch: pull.epoch, version: pull.version, bytes: pull.bytes });
-      this.#facts.emit('updated', pull.slot, out);
+      this.#cache.set(pull.slot, { epoch: pull.epoch, version: pull.version, bytes: pull.bytes });
+      this.#memberStates.emit('updated', pull.slot, out);
     }
     this.#pulls.delete(pull.slot);
   }
@@ -227,4 +232,4 @@ const triesMax = 6;
 /** Bytes that the datagram and part headers add to a range, including names. */
 const rangeHeadBytes = 172;
 /** After this many hash mismatches, the fetch is abandoned until the member changes its metadata. */
-const brokenMax = 3;
+const mismatchesMax = 3;

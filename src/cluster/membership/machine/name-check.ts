@@ -4,13 +4,13 @@ import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
 /** Another generation with this node's name, which may be alive. */
-export interface OtherLife {
+export interface OtherGeneration {
   readonly epoch: number;
   readonly address: string;
 }
 
 /** Result of a check: whether the other generation responded. */
-export type NameVerdict = { readonly kind: 'answers' | 'silent'; readonly other: OtherLife };
+export type NameVerdict = { readonly kind: 'answers' | 'silent'; readonly other: OtherGeneration };
 
 /**
  * Checks whether another generation with this node's name responds at its address. It sends several pings, and
@@ -20,7 +20,7 @@ export class NameCheck {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
-  #other: OtherLife | undefined;
+  #other: OtherGeneration | undefined;
   #seq = 0;
   #pingAt: MonotonicMs;
   #endAt: MonotonicMs;
@@ -42,7 +42,7 @@ export class NameCheck {
   }
 
   /** Starts a check, unless one is running. */
-  start(now: MonotonicMs, other: OtherLife, out: SwimEffects): void {
+  start(now: MonotonicMs, other: OtherGeneration, out: SwimEffects): void {
     if (this.#other !== undefined) return;
     this.#parts.counts['name-checked'] += 1;
     this.#other = other;

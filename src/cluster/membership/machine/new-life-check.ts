@@ -5,7 +5,7 @@ import type { Outbox } from './outbox.js';
 import type { PacketHead } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 
-interface NewLife {
+interface PendingCheck {
   readonly record: RecordMessage;
   readonly endAt: MonotonicMs;
   /** When the ping is repeated. Infinity once it has been repeated. */
@@ -18,12 +18,12 @@ interface NewLife {
  * remove any member immediately, and without a cluster key anyone could. A report that is not confirmed in time is
  * dropped and not forwarded; it may come again. A member that has already failed or left needs no check.
  */
-export class NewLifeCheck {
+export class RestartCheck {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
   /** Checks in progress, by the sequence number of their ping. */
-  readonly #open = new Map<number, NewLife>();
+  readonly #open = new Map<number, PendingCheck>();
   /** The report that `acked` returned last. `isUnconfirmed` lets this very object pass. */
   #confirmed: RecordMessage | undefined;
 
@@ -65,8 +65,8 @@ export class NewLifeCheck {
    * else.
    */
   acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
-    const life = this.#open.get(seq)?.record.life;
-    if (life === undefined || life.name !== name || life.epoch !== epoch) return undefined;
+    const generation = this.#open.get(seq)?.record.life;
+    if (generation === undefined || generation.name !== name || generation.epoch !== epoch) return undefined;
     this.#confirmed = this.#open.get(seq)?.record;
     this.#open.delete(seq);
     return this.#confirmed;
@@ -78,11 +78,11 @@ export class NewLifeCheck {
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    for (const [seq, newLife] of this.#open) {
-      if (now >= newLife.endAt) this.#drop(seq);
-      else if (now >= newLife.repeatAt) {
-        newLife.repeatAt = Number.POSITIVE_INFINITY;
-        this.#ping(seq, newLife.record, out);
+    for (const [seq, check] of this.#open) {
+      if (now >= check.endAt) this.#drop(seq);
+      else if (now >= check.repeatAt) {
+        check.repeatAt = Number.POSITIVE_INFINITY;
+        this.#ping(seq, check.record, out);
       }
     }
   }

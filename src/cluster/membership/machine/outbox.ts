@@ -102,12 +102,12 @@ export class Outbox {
    * Sends a request whose response may need several datagrams. Without encryption it is padded, because its length
    * limits that of the response.
    */
-  sendRequest(to: QuestionTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
+  sendRequest(to: RequestTarget, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(to.slot);
     for (const message of messages) this.#writer.add(message);
     const { datagramSeal, options } = this.#parts;
-    const isShort = datagramSeal === undefined && to.share > 0;
-    if (isShort) this.#pad(Math.floor(options.datagramMaxBytes * to.share) - this.#writer.length);
+    const needsPadding = datagramSeal === undefined && to.share > 0;
+    if (needsPadding) this.#pad(Math.floor(options.datagramMaxBytes * to.share) - this.#writer.length);
     this.#send(to.address, out);
   }
 
@@ -204,7 +204,7 @@ export class Outbox {
 const unusedSeq = 0;
 
 /** The receiver of a request, and the request's minimum length as a fraction (`share`) of a full datagram. */
-export interface QuestionTarget {
+export interface RequestTarget {
   readonly address: string;
   readonly slot: number;
   readonly share: number;

@@ -119,17 +119,17 @@ export class PacketReader {
     const reader = new ByteReader(bytes);
     const version = reader.u8();
     const labelHash = reader.u32();
-    if (isSpoilt(reader)) return 'malformed';
+    if (hasFailed(reader)) return 'malformed';
     if (labelHash !== this.#labelHash) return 'label';
     if (version === sealedMark) return 'sealed';
     if (version === 0) {
       this.#notice = [reader.u8(), reader.u8()];
-      return isSpoilt(reader) ? 'malformed' : 'notice';
+      return hasFailed(reader) ? 'malformed' : 'notice';
     }
     if (version < this.#wireMin || version > this.#wireMax) return 'version';
     const name = readName(reader);
     const epoch = readEpoch(reader);
-    if (isSpoilt(reader)) return 'malformed';
+    if (hasFailed(reader)) return 'malformed';
     this.#head = { version, name, epoch };
     this.#bytes = bytes;
     this.#at = reader.offset;
@@ -173,6 +173,6 @@ const sealedBytesMin = 45;
 const noHead: PacketHead = { version: 0, name: '', epoch: 0 };
 
 // A function, because `ok` changes with every read, and the compiler would keep its narrowing of the getter.
-function isSpoilt(reader: ByteReader): boolean {
+function hasFailed(reader: ByteReader): boolean {
   return !reader.ok;
 }

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { Facts } from './facts.js';
+import type { MemberStates } from './facts.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';
 
 /**
@@ -11,12 +11,12 @@ import { deafMembersMin, type SwimParts } from './swim-parts.js';
  */
 export class PrivateSuspicions {
   readonly #parts: SwimParts;
-  readonly #facts: Facts;
+  readonly #memberStates: MemberStates;
   readonly #slots: number[] = [];
 
-  constructor(parts: SwimParts, facts: Facts) {
+  constructor(parts: SwimParts, memberStates: MemberStates) {
     this.#parts = parts;
-    this.#facts = facts;
+    this.#memberStates = memberStates;
   }
 
   /**
@@ -40,7 +40,7 @@ export class PrivateSuspicions {
     table.mark(slot, 'suspect', incarnation, now);
     suspectNotices.schedule(suspicion);
     this.#slots.push(slot);
-    this.#facts.emit('suspect', slot, out);
+    this.#memberStates.emit('suspect', slot, out);
   }
 
   /** Ends all private suspicions, because a datagram arrived. */
@@ -53,7 +53,7 @@ export class PrivateSuspicions {
       suspicions.close(slot);
       table.mark(slot, 'alive', suspicion.incarnation, suspicion.startedAt);
       workQueue.queueProbe(slot);
-      this.#facts.emit('alive', slot, out);
+      this.#memberStates.emit('alive', slot, out);
     }
   }
 }

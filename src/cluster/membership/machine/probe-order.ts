@@ -10,21 +10,21 @@ export class ProbeOrder {
   readonly #random: Random;
   #bits = 2;
   #key = 0;
-  #at = 0;
+  #position = 0;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** The next slot below `capacity` that passes `isWanted`, or -1 if there is none. */
-  next(capacity: number, isWanted: (slot: number) => boolean): number {
+  /** The next slot below `capacity` that passes `isEligible`, or -1 if there is none. */
+  next(capacity: number, isEligible: (slot: number) => boolean): number {
     if (capacity === 0) return -1;
     if (1 << this.#bits < capacity || this.#key === 0) this.#begin(capacity);
     // The rest of this round and one full round contain every slot.
     for (let left = 2 << this.#bits; left > 0; left -= 1) {
-      if (this.#at >= 1 << this.#bits) this.#begin(capacity);
-      const slot = permute(this.#at++, this.#bits, this.#key);
-      if (slot < capacity && isWanted(slot)) return slot;
+      if (this.#position >= 1 << this.#bits) this.#begin(capacity);
+      const slot = permute(this.#position++, this.#bits, this.#key);
+      if (slot < capacity && isEligible(slot)) return slot;
     }
     return -1;
   }
@@ -32,7 +32,7 @@ export class ProbeOrder {
   #begin(capacity: number): void {
     while (1 << this.#bits < capacity) this.#bits += 2;
     this.#key = this.#random.below(0xffff_fffe) + 1;
-    this.#at = 0;
+    this.#position = 0;
   }
 }
 
@@ -51,25 +51,25 @@ export function permute(value: number, bits: number, key: number): number {
 }
 
 /**
- * Fills `into` with up to `count` distinct random slots that pass `isWanted`, and returns how many. It tries random
+ * Fills `into` with up to `count` distinct random slots that pass `isEligible`, and returns how many. It tries random
  * slots first, and scans from a random position if few slots qualify.
  */
 export function pickSlots(
   random: Random,
   from: { readonly capacity: number; readonly count: number },
-  isWanted: (slot: number) => boolean,
+  isEligible: (slot: number) => boolean,
   into: number[],
 ): number {
   into.length = 0;
   if (from.capacity === 0) return 0;
   for (let draws = from.count * 8; draws > 0 && into.length < from.count; draws -= 1) {
     const slot = random.below(from.capacity);
-    if (!into.includes(slot) && isWanted(slot)) into.push(slot);
+    if (!into.includes(slot) && isEligible(slot)) into.push(slot);
   }
   const start = random.below(from.capacity);
   for (let step = 0; step < from.capacity && into.length < from.count; step += 1) {
     const slot = (start + step) % from.capacity;
-    if (!into.includes(slot) && isWanted(slot)) into.push(slot);
+    if (!into.includes(slot) && isEligible(slot)) into.push(slot);
   }
   return into.length;
 }

@@ -1,8 +1,8 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { PrivateSuspicions } from './private-suspicions.js';
-import type { Facts } from './facts.js';
-import type { AskMessage, PingMessage } from './messages.js';
+import type { MemberStates } from './facts.js';
+import type { PingRequestMessage, PingMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 import { pickSlots, ProbeOrder } from './probe-order.js';
@@ -11,7 +11,7 @@ import { RoundTrips } from './round-trips.js';
 
 export interface ProberDeps {
   readonly parts: SwimParts;
-  readonly memberStates: Facts;
+  readonly memberStates: MemberStates;
   readonly privateSuspicions: PrivateSuspicions;
   readonly outbox: Outbox;
   readonly now: MonotonicMs;
@@ -52,7 +52,7 @@ interface Probe {
  */
 export class Prober {
   readonly #parts: SwimParts;
-  readonly #facts: Facts;
+  readonly #memberStates: MemberStates;
   readonly #privateSuspicions: PrivateSuspicions;
   readonly #outbox: Outbox;
   readonly #order: ProbeOrder;
@@ -68,7 +68,7 @@ export class Prober {
 
   constructor({ parts, memberStates, privateSuspicions, outbox, ...start }: ProberDeps) {
     this.#parts = parts;
-    this.#facts = memberStates;
+    this.#memberStates = memberStates;
     this.#privateSuspicions = privateSuspicions;
     this.#outbox = outbox;
     this.#ring = new Ring(parts.table);
@@ -94,7 +94,7 @@ export class Prober {
 
   tick(now: MonotonicMs, out: SwimEffects): void {
     const probe = this.#probe;
-    if (probe?.phase === 'direct' && now >= probe.timeoutAt) this.#askOthers(now, probe, out);
+    if (probe?.phase === 'direct' && now >= probe.timeoutAt) this.#probeIndirectly(now, probe, out);
     if (probe !== undefined && probe.phase !== 'answered' && now >= probe.deadlineAt) this.#fail(now, probe, out);
     if (now >= this.#nextProbeAt) this.#startNext(now, out);
   }
@@ -109,8 +109,8 @@ export class Prober {
     const { health, options } = this.#parts;
     health.change(-1);
     if (options.healthScalesAnswered) return true;
-    const plainAt = after(probe.startedAt, options.probePeriodMs);
-    if (plainAt < this.#nextProbeAt) this.#nextProbeAt = plainAt > now ? plainAt : now;
+    const unscaledAt = after(probe.startedAt, options.probePeriodMs);
+    if (unscaledAt < this.#nextProbeAt) this.#nextProbeAt = unscaledAt > now ? unscaledAt : now;
     return true;
   }
 
@@ -144,7 +144,7 @@ export class Prober {
     // Another process at the address is as strong evidence as a refused connection, unless the table already has the
     // member's new generation.
     if (table.isLive(probe.slot) && table.generationOf(probe.slot).epoch === probe.epoch) {
-      this.#facts.accuse(now, probe.slot, true, out);
+      this.#memberStates.accuse(now, probe.slot, true, out);
     }
     return true;
   }
@@ -201,7 +201,7 @@ export class Prober {
     return this.#order.next(table.capacity, (slot) => slot !== own && table.isLive(slot));
   }
 
-  #askOthers(now: MonotonicMs, probe: Probe, out: SwimEffects): void {
+  #probeIndirectly(now: MonotonicMs, probe: Probe, out: SwimEffects): void {
     const { options, table, random, counts } = this.#parts;
     probe.phase = 'indirect';
     counts['probe-indirect'] += 1;
@@ -211,14 +211,14 @@ export class Prober {
     // The node that raised the suspicion has already probed indirectly. One more path is enough to confirm or refute
     // it.
     const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
-    const wanted = { capacity: table.capacity, count };
-    pickSlots(random, wanted, isRelay, this.#picked);
+    const selection = { capacity: table.capacity, count };
+    pickSlots(random, selection, isRelay, this.#picked);
     const { name, epoch, address } = table.generationOf(probe.slot);
     // The nack must arrive before the deadline, or a healthy node would count it as missing.
-    const spareMs = Math.max(1, probe.deadlineAt - now);
-    const nackMs = Math.floor(Math.min(probe.timeoutMs, spareMs) * options.nackShare);
-    const ask: AskMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
-    for (const relay of this.#picked) this.#outbox.toMember(relay, [ask], out);
+    const remainingMs = Math.max(1, probe.deadlineAt - now);
+    const nackMs = Math.floor(Math.min(probe.timeoutMs, remainingMs) * options.nackShare);
+    const pingRequest: PingRequestMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
+    for (const relay of this.#picked) this.#outbox.toMember(relay, [pingRequest], out);
     probe.nacksDue = this.#picked.length;
     if (!options.streamPing) return;
     const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
@@ -236,14 +236,14 @@ export class Prober {
     // that case too.
     if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
     if (missed > 0) health.change(1);
-    const isSameLife =
+    const isSameGeneration =
       table.findStatus(probe.slot) !== undefined && table.generationOf(probe.slot).epoch === probe.epoch;
-    if (!isSameLife) return;
+    if (!isSameGeneration) return;
     this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
     if (this.#privateSuspicions.isLocalFailure(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
       this.#privateSuspicions.suspect(now, probe.slot, out);
     } else {
-      this.#facts.accuse(now, probe.slot, false, out);
+      this.#memberStates.accuse(now, probe.slot, false, out);
     }
   }
 

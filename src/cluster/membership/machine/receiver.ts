@@ -2,10 +2,10 @@ import { unreachable } from '../../../base/assert.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { AntiEntropy, SyncPeer } from './anti-entropy.js';
-import type { NewLifeCheck } from './new-life-check.js';
+import type { RestartCheck } from './new-life-check.js';
 import type { PrivateSuspicions } from './private-suspicions.js';
 import type { ForeignReason, SwimEffects } from './swim-effects.js';
-import type { Facts } from './facts.js';
+import type { MemberStates } from './facts.js';
 import type { Joiner } from './joiner.js';
 import type { AckMessage, PingMessage, RecordMessage, SwimMessage } from './messages.js';
 import type { Metadata } from './metadata.js';
@@ -19,8 +19,8 @@ import type { TableDigests } from './table-digests.js';
 
 export interface ReceiverDeps {
   readonly parts: SwimParts;
-  readonly memberStates: Facts;
-  readonly restartCheck: NewLifeCheck;
+  readonly memberStates: MemberStates;
+  readonly restartCheck: RestartCheck;
   readonly privateSuspicions: PrivateSuspicions;
   readonly outbox: Outbox;
   readonly antiEntropy: AntiEntropy;
@@ -70,10 +70,10 @@ export class Receiver {
     const plain = parts.datagramSeal === undefined ? bytes : parts.datagramSeal.open(now, bytes);
     if (typeof plain === 'string') {
       counts[`drop-${plain}`] += 1;
-      tellForeign(from, plain, bytes, out);
+      reportForeignNode(from, plain, bytes, out);
       return;
     }
-    const answerBytesMax =
+    const responseBytesMax =
       parts.datagramSeal === undefined ? bytes.length * amplificationMax : Number.POSITIVE_INFINITY;
     const opening = this.#reader.open(plain);
     if (opening === 'notice') {
@@ -84,17 +84,17 @@ export class Receiver {
     }
     if (opening !== 'ok') {
       counts[`drop-${opening}`] += 1;
-      tellForeign(from, opening, bytes, out);
+      reportForeignNode(from, opening, bytes, out);
       // The notice must be shorter than the datagram that causes it, to prevent amplification.
       if (opening === 'version' && bytes.length > noticeBytes) outbox.versionNotice(from, out);
       return;
     }
     const head = this.#reader.head;
     if (!this.#admits(head)) return;
-    this.#hear(now, out);
+    this.#recordContact(now, out);
     // An unknown sender can certainly read the version that it uses itself.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
-    this.#readParts(now, { address: from, head, answerBytesMax }, out);
+    this.#readParts(now, { address: from, head, answerBytesMax: responseBytesMax }, out);
   }
 
   #readParts(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {
@@ -124,7 +124,7 @@ export class Receiver {
     return false;
   }
 
-  #hear(now: MonotonicMs, out: SwimEffects): void {
+  #recordContact(now: MonotonicMs, out: SwimEffects): void {
     const { parts, privateSuspicions } = this.#deps;
     const { options, contactCheck, table, suspicions } = parts;
     const silentMs = contactCheck.recordDatagram(now, options.probePeriodMs);
@@ -215,8 +215,8 @@ export class Receiver {
   #acked(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
     const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
     if (joiner.acked(now, ack.seq, out) || !joiner.isRunning) return;
-    const proved = restartCheck.acked(ack.seq, sender.head);
-    if (proved !== undefined) memberStates.learn(now, proved, out);
+    const confirmed = restartCheck.acked(ack.seq, sender.head);
+    if (confirmed !== undefined) memberStates.learn(now, confirmed, out);
     if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);
     if (sender.slot < 0) return;
     this.#deps.parts.peerLags.recordLag(sender.slot, ack.lagMs);
@@ -242,7 +242,7 @@ function isAccusationOf({ name, epoch }: NodeId, message: SwimMessage): boolean 
 }
 
 /** Notifies the driver if the reason for a drop shows that the sender is a node with another label or key. */
-function tellForeign(from: string, drop: string, bytes: Uint8Array, out: SwimEffects): void {
+function reportForeignNode(from: string, drop: string, bytes: Uint8Array, out: SwimEffects): void {
   const reason = foreignReasons.get(drop);
   if (reason !== undefined && isFromNode(bytes)) out.refused(from, reason);
 }

@@ -58,8 +58,8 @@ export class Reconnect {
     const { options, table } = this.#parts;
     const decay = 1 + 2 * Math.min(1, ageMs / decayMs);
     const shareMs = options.reconnectPeriodMs * table.liveCount * decay;
-    const leastMs = options.reconnectPeriodMs * leastPeriods;
-    return jitterMs(this.#random, Math.max(leastMs, Math.min(shareMs, longestMs)), 0.25);
+    const minMs = options.reconnectPeriodMs * periodsMin;
+    return jitterMs(this.#random, Math.max(minMs, Math.min(shareMs, waitMaxMs)), 0.25);
   }
 }
 
@@ -68,5 +68,5 @@ const decayMs = 600_000;
 /**
  * Minimum interval between this node's attempts, in reconnect periods. It applies when the node is alone or nearly so.
  */
-const leastPeriods = 3;
-const longestMs = 300_000;
+const periodsMin = 3;
+const waitMaxMs = 300_000;

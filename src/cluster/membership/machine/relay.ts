@@ -1,6 +1,6 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { AskMessage } from './messages.js';
+import type { PingRequestMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
@@ -38,17 +38,17 @@ export class Relay {
   }
 
   /**
-   * Handles a ping-req from `asker`. Requests of unknown senders are dropped, since they could make this node ping any
+   * Handles a ping-req from `requester`. Requests of unknown senders are dropped, since they could make this node ping any
    * address.
    */
   onPingRequest(
     now: MonotonicMs,
-    asker: { readonly address: string; readonly slot: number },
-    ask: AskMessage,
+    requester: { readonly address: string; readonly slot: number },
+    request: PingRequestMessage,
     out: SwimEffects,
   ): void {
     const { counts, table } = this.#parts;
-    if (asker.slot < 0) {
+    if (requester.slot < 0) {
       counts['drop-stranger'] += 1;
       return;
     }
@@ -57,18 +57,18 @@ export class Relay {
       return;
     }
     const seq = this.#drawSeq();
-    const nackMs = Math.min(ask.nackMs, nackMsMax);
+    const nackMs = Math.min(request.nackMs, nackMsMax);
     this.#pings.set(seq, {
-      asker: asker.address,
-      askerSlot: asker.slot,
-      askerSeq: ask.seq,
+      asker: requester.address,
+      askerSlot: requester.slot,
+      askerSeq: request.seq,
       nackAt: after(now, nackMs),
       endAt: after(now, nackMs * 3),
       nacked: false,
     });
-    const known = table.findSlot(ask.name);
-    const slot = known >= 0 && table.generationOf(known).epoch === ask.epoch ? known : -1;
-    const ping = { kind: 'ping', seq, name: ask.name, epoch: ask.epoch } as const;
+    const known = table.findSlot(request.name);
+    const slot = known >= 0 && table.generationOf(known).epoch === request.epoch ? known : -1;
+    const ping = { kind: 'ping', seq, name: request.name, epoch: request.epoch } as const;
     // Even if the epoch differs, the ping goes to the address in the table, never to the one in the request.
     if (slot >= 0) this.#outbox.toMember(slot, [ping], out);
     else if (known >= 0) this.#outbox.toAddress(table.generationOf(known).address, known, [ping], out);

@@ -7,8 +7,8 @@ import type { MemberTable } from './member-table.js';
  */
 export class Ring {
   readonly #table: MemberTable;
-  #follower = -1;
-  /** Hash of the member table when `#follower` was computed. */
+  #successor = -1;
+  /** Hash of the member table when `#successor` was computed. */
   #hash = -1;
 
   constructor(table: MemberTable) {
@@ -17,23 +17,23 @@ export class Ring {
 
   /** The slot of the successor of `own`, or -1 if there is none. */
   successor(own: number): number {
-    if (this.#table.hash === this.#hash && this.#follower >= 0 && this.#table.isLive(this.#follower)) {
-      return this.#follower;
+    if (this.#table.hash === this.#hash && this.#successor >= 0 && this.#table.isLive(this.#successor)) {
+      return this.#successor;
     }
     this.#hash = this.#table.hash;
-    this.#follower = this.#find(own);
-    return this.#follower;
+    this.#successor = this.#find(own);
+    return this.#successor;
   }
 
   #find(own: number): number {
     const ownHash = this.#table.nameHashOf(own);
     let found = -1;
-    let least = Number.POSITIVE_INFINITY;
+    let distanceMin = Number.POSITIVE_INFINITY;
     for (let slot = 0; slot < this.#table.capacity; slot += 1) {
       if (slot === own || !this.#table.isLive(slot)) continue;
       const distance = (this.#table.nameHashOf(slot) - ownHash) >>> 0;
-      if (distance >= least) continue;
-      least = distance;
+      if (distance >= distanceMin) continue;
+      distanceMin = distance;
       found = slot;
     }
     return found;

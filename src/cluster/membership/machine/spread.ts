@@ -14,23 +14,23 @@ import { ReplayWindow } from './replay-window.js';
 /**
  * Sends and receives application messages over gossip. A `spread` message is forwarded like a membership update, in the
  * space that those updates leave free. Each origin numbers its messages, and a replay window filters out duplicates.
- * When the table of origins is full, those that have been silent for `originMs` are evicted. If there are none,
+ * When the table of origins is full, those that have been silent for `originIdleMs` are evicted. If there are none,
  * messages of new origins are dropped.
  */
 export class Spread {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
-  readonly #heard: (message: GossipMessage) => void;
+  readonly #onMessage: (message: GossipMessage) => void;
   readonly #origins = new Map<string, { readonly window: ReplayWindow; heardAt: MonotonicMs }>();
   /** Number of the last message that this node originated. */
   #number = 0;
   /** Last key used in the dissemination queue. Each message gets its own, so that none replaces another. */
   #subject = 0;
 
-  constructor(parts: SwimParts, outbox: Outbox, heard: (message: GossipMessage) => void) {
+  constructor(parts: SwimParts, outbox: Outbox, onMessage: (message: GossipMessage) => void) {
     this.#parts = parts;
     this.#outbox = outbox;
-    this.#heard = heard;
+    this.#onMessage = onMessage;
   }
 
   /** Queues a message for all members. Throws `too-large`, or `overloaded` if the queue is full. */
@@ -40,7 +40,7 @@ export class Spread {
     if (spreads.size >= spreadsMax) throw new ClusterError('overloaded', `${spreads.size} messages wait to be spread`);
     const { name, epoch } = self.life;
     this.#number += 1;
-    this.#tell({ kind: 'spread', name, epoch, number: this.#number, topic, bytes });
+    this.#enqueue({ kind: 'spread', name, epoch, number: this.#number, topic, bytes });
   }
 
   /**
@@ -70,9 +70,9 @@ export class Spread {
     if (!origin.window.isFresh(number)) return;
     origin.heardAt = now;
     origin.window.accept(number);
-    if (spreads.size < spreadsMax * 4) this.#tell(message);
+    if (spreads.size < spreadsMax * 4) this.#enqueue(message);
     else counts['drop-spread-full'] += 1;
-    this.#heard({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });
+    this.#onMessage({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });
   }
 
   /** Delivers a `direct` message. Messages of unknown senders are dropped. */
@@ -82,10 +82,10 @@ export class Spread {
       return;
     }
     const { name, epoch } = from.head;
-    this.#heard({ from: { name, epoch }, topic: message.topic, bytes: message.bytes.slice(), direct: true });
+    this.#onMessage({ from: { name, epoch }, topic: message.topic, bytes: message.bytes.slice(), direct: true });
   }
 
-  #tell(message: SpreadMessage): void {
+  #enqueue(message: SpreadMessage): void {
     this.#subject += 1;
     this.#parts.spreads.add(this.#subject, partToBytes(message));
   }
@@ -94,7 +94,7 @@ export class Spread {
     const known = this.#origins.get(key);
     if (known !== undefined) return known;
     if (this.#origins.size >= originsMax) {
-      for (const [other, { heardAt }] of this.#origins) if (now - heardAt > originMs) this.#origins.delete(other);
+      for (const [other, { heardAt }] of this.#origins) if (now - heardAt > originIdleMs) this.#origins.delete(other);
       if (this.#origins.size >= originsMax) return undefined;
     }
     const origin = { window: new ReplayWindow(), heardAt: now };
@@ -114,7 +114,7 @@ const originsMax = 4096;
  * Silence after which an origin may be evicted. A message is forwarded for seconds, so no duplicate is in flight after
  * a minute.
  */
-const originMs = 60_000;
+const originIdleMs = 60_000;
 
 function checkSize(topic: string, bytes: Uint8Array): void {
   const topicBytes = textToBytes(topic).length;

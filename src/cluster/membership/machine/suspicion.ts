@@ -94,25 +94,25 @@ export class Suspicions {
     subject: { readonly slot: number; readonly incarnation: number },
     about: { readonly members: number; readonly isPatient?: boolean },
   ): Suspicion {
-    const usual = suspicionTimes(this.#options, about.members);
-    const patientMs = Math.max(usual.minMs, Math.min(usual.maxMs, this.#options.patientMaxMs));
-    const times = about.isPatient === true ? { ...usual, minMs: patientMs } : usual;
+    const defaultTimes = suspicionTimes(this.#options, about.members);
+    const patientMs = Math.max(defaultTimes.minMs, Math.min(defaultTimes.maxMs, this.#options.patientMaxMs));
+    const times = about.isPatient === true ? { ...defaultTimes, minMs: patientMs } : defaultTimes;
     const dueAt = after(now, suspicionMs(times, 0));
     const { slot, incarnation } = subject;
-    const when = {
+    const timing = {
       times,
       startedAt: now,
       dueAt,
-      extendableMs: usual.minMs * extensionMax,
+      extendableMs: defaultTimes.minMs * extensionMax,
       refusersNeeded: about.members === 2 ? 1 : 2,
       extendedMs: 0,
       lastExtendedMs: 0,
     };
-    const voices = { accusers: [], refusers: [], remover: undefined, own: false };
-    const made = { slot, incarnation, ...when, ...voices, isPrivate: false };
-    this.#open.set(slot, made);
+    const evidence = { accusers: [], refusers: [], remover: undefined, own: false };
+    const suspicion = { slot, incarnation, ...timing, ...evidence, isPrivate: false };
+    this.#open.set(slot, suspicion);
     this.#nextAt = Math.min(this.#nextAt, dueAt);
-    return made;
+    return suspicion;
   }
 
   /** Adds an accuser. Returns true if that changed the suspicion: the accuser is new and more were needed. */

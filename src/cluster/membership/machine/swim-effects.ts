@@ -7,7 +7,7 @@ import type { MemberEvent } from '../api.js';
 export type SwimPhase = 'idle' | 'joining' | 'up' | 'leaving' | 'left' | 'refused' | 'deposed';
 
 /** Why the phase is `refused` or `deposed`. */
-export type SwimFault =
+export type SwimError =
   | { readonly kind: 'name-taken'; readonly address: string; readonly epoch: number }
   | { readonly kind: 'incompatible'; readonly address: string; readonly wireMin: number; readonly wireMax: number };
 
@@ -26,7 +26,7 @@ export interface SwimEffects {
   /** A member joined, changed or was removed. Each event comes once and in order. */
   changed(event: MemberEvent): void;
   /** The phase changed. */
-  phased(phase: SwimPhase, fault: SwimFault | undefined): void;
+  phased(phase: SwimPhase, error: SwimError | undefined): void;
   /** A datagram of another scalebus node was refused. `from` is the address that it came from. */
   refused(from: string, reason: ForeignReason): void;
 }

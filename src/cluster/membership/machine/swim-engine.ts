@@ -4,12 +4,12 @@ import type { GossipMessage } from '../api.js';
 import { AntiEntropy } from './anti-entropy.js';
 import type { DatagramSeal } from './datagram-seal.js';
 import { MemberCatalogue } from './catalogue.js';
-import { NewLifeCheck } from './new-life-check.js';
+import { RestartCheck } from './new-life-check.js';
 import { createSwimCounts } from './counts.js';
 import { Dissemination } from './dissemination.js';
 import { PrivateSuspicions } from './private-suspicions.js';
-import type { FactsOwner } from './facts-owner.js';
-import { Facts } from './facts.js';
+import type { MemberStatesOwner } from './facts-owner.js';
+import { MemberStates } from './facts.js';
 import { SelfState, type SwimIdentity } from './identity.js';
 import { Joiner } from './joiner.js';
 import { PeerLags } from './peer-lags.js';
@@ -58,8 +58,8 @@ export interface SwimSetup {
 export interface SwimEngine {
   readonly parts: SwimParts;
   readonly outbox: Outbox;
-  readonly facts: Facts;
-  readonly newLifeCheck: NewLifeCheck;
+  readonly facts: MemberStates;
+  readonly newLifeCheck: RestartCheck;
   readonly privateSuspicions: PrivateSuspicions;
   readonly prober: Prober;
   readonly relay: Relay;
@@ -80,12 +80,12 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const start = { now, drawSeq: () => (seq += 1) };
   const outbox = new Outbox(parts);
   const reconnect = new Reconnect(parts, now);
-  // `Facts` needs the joiner and the metadata, which need `Facts` in their constructors.
+  // `MemberStates` needs the joiner and the metadata, which need `MemberStates` in their constructors.
   const later: { joiner?: Joiner; metadata?: Metadata } = {};
-  const newLifeCheck = new NewLifeCheck(parts, outbox, start.drawSeq);
-  const owner: FactsOwner = {
-    onLaterOwnGeneration: (at, life, out) => later.joiner?.onLaterOwnGeneration(at, life, out),
-    isUnconfirmed: (at, slot, record, out) => newLifeCheck.isUnconfirmed(at, slot, record, out),
+  const restartCheck = new RestartCheck(parts, outbox, start.drawSeq);
+  const owner: MemberStatesOwner = {
+    onLaterOwnGeneration: (at, generation, out) => later.joiner?.onLaterOwnGeneration(at, generation, out),
+    isUnconfirmed: (at, slot, record, out) => restartCheck.isUnconfirmed(at, slot, record, out),
     refutesAccusations: () => later.joiner?.isUp ?? false,
     findMetadata: (slot) =>
       parts.table.nameOf(slot) === parts.self.life.name ? parts.self.shownMetadata : later.metadata?.find(slot),
@@ -97,21 +97,21 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
       else reconnect.found(address);
     },
   };
-  const facts = new Facts(parts, owner, now);
-  const antiEntropy = new AntiEntropy(parts, facts, outbox, now);
-  const privateSuspicions = new PrivateSuspicions(parts, facts);
-  const prober = new Prober({ parts, memberStates: facts, privateSuspicions, outbox, ...start });
+  const memberStates = new MemberStates(parts, owner, now);
+  const antiEntropy = new AntiEntropy(parts, memberStates, outbox, now);
+  const privateSuspicions = new PrivateSuspicions(parts, memberStates);
+  const prober = new Prober({ parts, memberStates, privateSuspicions, outbox, ...start });
   const relay = new Relay(parts, outbox, start.drawSeq);
-  const joiner = new Joiner({ parts, memberStates: facts, outbox, antiEntropy, ...start });
-  const metadata = new Metadata(parts, facts, outbox);
+  const joiner = new Joiner({ parts, memberStates, outbox, antiEntropy, ...start });
+  const metadata = new Metadata(parts, memberStates, outbox);
   later.joiner = joiner;
   later.metadata = metadata;
   const digests = new TableDigests();
   const spread = new Spread(parts, outbox, setup.heard ?? (() => undefined));
   const receiver = new Receiver({
     parts,
-    memberStates: facts,
-    restartCheck: newLifeCheck,
+    memberStates,
+    restartCheck,
     privateSuspicions,
     outbox,
     antiEntropy,
@@ -122,12 +122,12 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
     digests,
     spread,
   });
-  const view = new SwimView(parts, facts);
+  const view = new SwimView(parts, memberStates);
   return {
     parts,
     outbox,
-    facts,
-    newLifeCheck,
+    facts: memberStates,
+    newLifeCheck: restartCheck,
     privateSuspicions,
     prober,
     relay,

@@ -82,14 +82,14 @@ const metadataQueuedMax = 65_536;
  * anyone during two probes in a row, the cause is this node's own network, not its peers.
  */
 export class ContactCheck {
-  #heardAt: MonotonicMs;
+  #lastReceivedAt: MonotonicMs;
   /** Number of consecutive probes during which no datagram arrived. */
   #unansweredProbes = 0;
   /** When `recordDatagram` last reported a silence, by which the caller extends the suspicions. */
   #compensatedAt: MonotonicMs;
 
   constructor(now: MonotonicMs) {
-    this.#heardAt = now;
+    this.#lastReceivedAt = now;
     this.#compensatedAt = now;
   }
 
@@ -99,7 +99,7 @@ export class ContactCheck {
 
   /** Time of the last datagram. */
   get lastReceivedAt(): MonotonicMs {
-    return this.#heardAt;
+    return this.#lastReceivedAt;
   }
 
   /**
@@ -107,13 +107,13 @@ export class ContactCheck {
    * period.
    */
   isSilent(now: MonotonicMs, periodMs: number): boolean {
-    return now - this.#heardAt > periodMs * silentPeriods;
+    return now - this.#lastReceivedAt > periodMs * silentPeriods;
   }
 
   /** Records a received datagram. Returns the length of the silence before it, or 0 if the gap was normal. */
   recordDatagram(now: MonotonicMs, periodMs: number): number {
-    const silentMs = this.isSilent(now, periodMs) ? now - this.#heardAt : 0;
-    this.#heardAt = now;
+    const silentMs = this.isSilent(now, periodMs) ? now - this.#lastReceivedAt : 0;
+    this.#lastReceivedAt = now;
     this.#unansweredProbes = 0;
     if (silentMs > 0) this.#compensatedAt = now;
     return silentMs;
@@ -121,11 +121,11 @@ export class ContactCheck {
 
   /** Records that a probe that began at `startedAt` ended without a response. */
   probeUnanswered(startedAt: MonotonicMs): void {
-    if (this.#heardAt < startedAt) this.#unansweredProbes += 1;
+    if (this.#lastReceivedAt < startedAt) this.#unansweredProbes += 1;
   }
 
   silentMs(now: MonotonicMs): number {
-    return now - this.#heardAt;
+    return now - this.#lastReceivedAt;
   }
 
   /** Records a stall of the event loop. Returns true if `recordDatagram` already compensated for some of that time. */

@@ -296,13 +296,13 @@ export class SwimMachine {
     const { parts, outbox } = this.#engine;
     const { table, options, self } = parts;
     const own = table.findSlot(self.life.name);
-    const isListener = (slot: number): boolean => {
+    const isTarget = (slot: number): boolean => {
       if (slot === own) return false;
       if (table.isLive(slot)) return true;
       const goneAt = table.findGoneAt(slot);
       return table.findStatus(slot) === 'failed' && goneAt !== undefined && now - goneAt < options.gossipToFailedMs;
     };
-    this.#gossipOrder.pick({ capacity: table.capacity, count }, isListener, this.#picked);
+    this.#gossipOrder.pick({ capacity: table.capacity, count }, isTarget, this.#picked);
     for (const slot of this.#picked) {
       if (!this.#hasUpdates) break;
       outbox.sendUpdates(slot, out);

@@ -1,20 +1,20 @@
 import type { Member } from '../api.js';
-import type { Facts } from './facts.js';
+import type { MemberStates } from './facts.js';
 import type { SwimParts } from './swim-parts.js';
 
 /** Read-only view of the SWIM state machine, for its driver. */
 export class SwimView {
   readonly #parts: SwimParts;
-  readonly #facts: Facts;
+  readonly #memberStates: MemberStates;
 
-  constructor(parts: SwimParts, facts: Facts) {
+  constructor(parts: SwimParts, memberStates: MemberStates) {
     this.#parts = parts;
-    this.#facts = facts;
+    this.#memberStates = memberStates;
   }
 
   /** This node. */
   get self(): Member {
-    return this.#facts.toMember(this.#parts.table.findSlot(this.#parts.self.life.name));
+    return this.#memberStates.toMember(this.#parts.table.findSlot(this.#parts.self.life.name));
   }
 
   get ownEpoch(): number {
@@ -26,14 +26,14 @@ export class SwimView {
     const { table } = this.#parts;
     const members: Member[] = [];
     for (let slot = 0; slot < table.capacity; slot += 1) {
-      if (table.isLive(slot)) members.push(this.#facts.toMember(slot));
+      if (table.isLive(slot)) members.push(this.#memberStates.toMember(slot));
     }
     return members;
   }
 
   findMember(name: string): Member | undefined {
     const slot = this.#parts.table.findSlot(name);
-    return slot >= 0 && this.#parts.table.isLive(slot) ? this.#facts.toMember(slot) : undefined;
+    return slot >= 0 && this.#parts.table.isLive(slot) ? this.#memberStates.toMember(slot) : undefined;
   }
 
   /** The highest epoch of a name that is no longer a member. 0 if the name is unknown, or is a member now. */

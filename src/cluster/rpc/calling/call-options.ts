@@ -4,8 +4,8 @@ import {
   checkInteger,
   checkNumber,
   checkOptionNames,
-  findNameFault,
-  findTextsFault,
+  findOptionNameError,
+  findStringMapError,
   optionError,
 } from '../../../base/option-checks.js';
 import { isSystemService } from '../../access/system-names.js';
@@ -20,9 +20,12 @@ import type { CallOptions, StreamOptions } from '../service-types.js';
 export const noCallOptions: StreamOptions = Object.freeze({});
 
 /** Validates the options of one call, and returns the first error. Allocates nothing if they are valid. */
-export function findCallFault(options: CallOptions, names: ReadonlySet<string> = callNames): ClusterError | undefined {
-  const wrong = findNameFault(options, names, 'a call');
-  if (wrong !== undefined) return wrong;
+export function findCallOptionsError(
+  options: CallOptions,
+  names: ReadonlySet<string> = callNames,
+): ClusterError | undefined {
+  const optionsError = findOptionNameError(options, names, 'a call');
+  if (optionsError !== undefined) return optionsError;
   const { timeoutMs, signal, headers, select } = options;
   if (timeoutMs !== undefined && !isTime(timeoutMs)) {
     return optionError('timeoutMs', 'give milliseconds from 0 on, Infinity for no deadline', timeoutMs);
@@ -31,16 +34,16 @@ export function findCallFault(options: CallOptions, names: ReadonlySet<string> =
     return optionError('signal', 'give an AbortSignal', signal);
   }
   if (select !== undefined) {
-    const fault = findSelectFault(select);
-    if (fault !== undefined) return fault;
+    const error = findSelectError(select);
+    if (error !== undefined) return error;
   }
   // The number and size of the headers are checked when the call is planned.
-  const fault = headers === undefined ? undefined : findTextsFault('headers', headers);
-  return fault ?? findTargetFault(options);
+  const error = headers === undefined ? undefined : findStringMapError('headers', headers);
+  return error ?? findTargetError(options);
 }
 
 /** Validates the option `idempotencyKey` for a method. */
-export function findKeyFault(
+export function findIdempotencyKeyError(
   key: unknown,
   method: { readonly service: string; readonly kind: MethodKind },
 ): ClusterError | undefined {
@@ -64,10 +67,10 @@ export function withKeyHeader(options: CallOptions): CallOptions {
   return { ...options, headers: others };
 }
 
-/** Like `findCallFault`, for streams and channels, which also have the option `credit`. */
-export function findStreamFault(options: StreamOptions): ClusterError | undefined {
-  const wrong = findCallFault(options, streamNames);
-  if (wrong !== undefined) return wrong;
+/** Like `findCallOptionsError`, for streams and channels, which also have the option `credit`. */
+export function findStreamOptionsError(options: StreamOptions): ClusterError | undefined {
+  const optionsError = findCallOptionsError(options, streamNames);
+  if (optionsError !== undefined) return optionsError;
   const { credit } = options;
   if (credit === undefined || isCredit(credit)) return undefined;
   return optionError('credit', `give an integer from 1 to ${creditMax}`, credit);
@@ -90,8 +93,8 @@ export function checkClientOptions(options: ClientOptions): void {
 
 /** Throws `invalid-options` unless a value is a strategy or a function. */
 function checkSelect(select: unknown): void {
-  const fault = findSelectFault(select);
-  if (fault !== undefined) throw fault;
+  const error = findSelectError(select);
+  if (error !== undefined) throw error;
 }
 
 /** Throws `invalid-options` for unknown or impossible options of `whenAvailable`. */
@@ -173,17 +176,18 @@ function isCredit(credit: unknown): boolean {
   return Number.isInteger(credit) && Number(credit) >= 1 && Number(credit) <= creditMax;
 }
 
-function findTargetFault({ key, node, instanceId, tags }: CallOptions): ClusterError | undefined {
-  const fault = findTextFault('key', key) ?? findTextFault('node', node) ?? findTextFault('instanceId', instanceId);
-  return fault ?? (tags === undefined ? undefined : findTextsFault('tags', tags));
+function findTargetError({ key, node, instanceId, tags }: CallOptions): ClusterError | undefined {
+  const error =
+    findStringError('key', key) ?? findStringError('node', node) ?? findStringError('instanceId', instanceId);
+  return error ?? (tags === undefined ? undefined : findStringMapError('tags', tags));
 }
 
-function findSelectFault(select: unknown): ClusterError | undefined {
+function findSelectError(select: unknown): ClusterError | undefined {
   if (typeof select === 'function' || (typeof select === 'string' && strategyNames.has(select))) return undefined;
   const names = strategies.filter((name) => name !== 'rendezvous').join(', ');
   return optionError('select', `give one of ${names}, or a function`, select);
 }
 
-function findTextFault(option: string, value: unknown): ClusterError | undefined {
+function findStringError(option: string, value: unknown): ClusterError | undefined {
   return value === undefined || typeof value === 'string' ? undefined : optionError(option, 'give a string', value);
 }

@@ -91,16 +91,16 @@ export interface CallPlan {
 
 /** Plans a call, with what it inherits. Returns an error when the call cannot begin. */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
-  if (options[passedOn] === true) return planBelow(method, options, defaultMs, undefined);
+  if (options[passedOn] === true) return planWithOuter(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;
   if (contexts !== undefined && !isSystemService(method.service)) {
     return planInContext(method, contexts.addMeta(options), defaultMs, contexts);
   }
   const outer = scope.outerOf(method.service);
   if (outer === undefined && defaultMs === method.timeoutMs && isPlainCall(method, options)) {
-    return planOf(method, options);
+    return planPlainCall(method, options);
   }
-  return planBelow(method, withoutMeta(options), defaultMs, outer);
+  return planWithOuter(method, withoutMeta(options), defaultMs, outer);
 }
 
 /**
@@ -155,21 +155,21 @@ function planInContext(
   contexts: NodeContexts,
 ): CallPlan | ClusterError {
   const outer = method.shared.scope.outerOf(method.service);
-  if (contexts.current() === undefined) return planBelow(method, options, defaultMs, outer);
+  if (contexts.current() === undefined) return planWithOuter(method, options, defaultMs, outer);
   const isAwaited = method.kind !== 'one-way';
   const signal = isAwaited ? contexts.joinSignal(options.signal) : undefined;
   const limit = { depth: outer?.depth ?? 0, remainingMs: () => (isAwaited ? contexts.limitMs(Infinity) : Infinity) };
-  return planBelow(method, signal === undefined ? options : { ...options, signal }, defaultMs, limit);
+  return planWithOuter(method, signal === undefined ? options : { ...options, signal }, defaultMs, limit);
 }
 
-function planBelow(
+function planWithOuter(
   method: ClientMethod,
   options: CallOptions,
   defaultMs: number,
   outer: OuterCall,
 ): CallPlan | ClusterError {
-  const asked = options.timeoutMs ?? defaultMs;
-  const timeoutMs = outer === undefined ? asked : Math.min(asked, outer.remainingMs());
+  const requestedMs = options.timeoutMs ?? defaultMs;
+  const timeoutMs = outer === undefined ? requestedMs : Math.min(requestedMs, outer.remainingMs());
   if (!(timeoutMs > 0)) {
     return new ClusterError('deadline-exceeded', `no time is left to call ${method.service}`, { ran: false });
   }
@@ -179,15 +179,15 @@ function planBelow(
       ran: false,
     });
   }
-  const wrong = options.headers === undefined ? undefined : findHeaderFault(options.headers);
-  if (wrong !== undefined) return new ClusterError('too-large', wrong);
+  const headersError = options.headers === undefined ? undefined : findHeadersError(options.headers);
+  if (headersError !== undefined) return new ClusterError('too-large', headersError);
   const headers = method.shared.scope.inject(options.headers);
   const queue = timeoutMs === method.timeoutMs ? method.plain.queue : undefined;
   const abort = options.signal === undefined ? undefined : new AbortListener(options.signal);
   return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
 }
 
-function planOf(method: ClientMethod, options: CallOptions): CallPlan {
+function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
   const { plain } = method;
   if (options === plain.options) return plain;
   const { timeoutMs = plain.timeoutMs } = options;
@@ -213,7 +213,7 @@ export function cancelledError(reason: unknown): ClusterError {
   return new ClusterError('cancelled', 'the caller cancelled', { cause: reason });
 }
 
-function findHeaderFault(headers: Readonly<Record<string, string>>): string | undefined {
+function findHeadersError(headers: Readonly<Record<string, string>>): string | undefined {
   let bytes = 0;
   let count = 0;
   for (const [key, value] of Object.entries(headers)) {

@@ -1,12 +1,18 @@
 import { assert } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
-import { hearErrors, releaseSource } from '../../../base/release-source.js';
-import { findCallFault, findKeyFault, findStreamFault, noCallOptions, withKeyHeader } from './call-options.js';
+import { listenForErrors, releaseSource } from '../../../base/release-source.js';
+import {
+  findCallOptionsError,
+  findIdempotencyKeyError,
+  findStreamOptionsError,
+  noCallOptions,
+  withKeyHeader,
+} from './call-options.js';
 import type { StreamCaller } from '../call-scope.js';
 import { captureCaller, type ClientMethod, planCall, planRead } from './calling-context.js';
 import type { ContractMethods } from '../contract.js';
 import { ItemStream } from './item-stream.js';
-import { findSourceFault } from '../pump.js';
+import { findSourceError } from '../pump.js';
 import type {
   CallOptions,
   ClientInterceptor,
@@ -47,8 +53,10 @@ export function makeCall(method: ClientMethod, input: unknown, options: StreamOp
 /** Makes a request-response or one-way call. Rejects with a `ClusterError`. */
 export function callOnce(method: ClientMethod, input: unknown, options: CallOptions): Promise<unknown> {
   const isBare = options === noCallOptions;
-  const wrong = isBare ? undefined : (findCallFault(options) ?? findKeyFault(options.idempotencyKey, method));
-  if (wrong !== undefined) return Promise.reject(wrong);
+  const optionsError = isBare
+    ? undefined
+    : (findCallOptionsError(options) ?? findIdempotencyKeyError(options.idempotencyKey, method));
+  if (optionsError !== undefined) return Promise.reject(optionsError);
   const plan = planCall(method, isBare ? options : withKeyHeader(options), method.timeoutMs);
   if (plan instanceof ClusterError) return Promise.reject(plan);
   return new UnaryCall(method, input, plan).begin();
@@ -72,10 +80,10 @@ export function createStream(
   options: StreamOptions,
   caller: StreamCaller | undefined,
 ): ItemStream<unknown> {
-  const wrong = options === noCallOptions ? undefined : findStreamFault(options);
-  if (wrong !== undefined) throw wrong;
-  const fault = method.kind === 'channel' ? findSourceFault(`the input of ${method.name}`, input) : undefined;
-  if (fault !== undefined) throw fault;
+  const optionsError = options === noCallOptions ? undefined : findStreamOptionsError(options);
+  if (optionsError !== undefined) throw optionsError;
+  const sourceError = method.kind === 'channel' ? findSourceError(`the input of ${method.name}`, input) : undefined;
+  if (sourceError !== undefined) throw sourceError;
   return new ItemStream<unknown>((receiver, credit) => {
     const plan = planRead(method, options, caller);
     if (plan instanceof ClusterError) {
@@ -110,7 +118,7 @@ function intercept(
  * source if `create` throws.
  */
 function owningSource<T>(source: unknown, create: () => T): T {
-  hearErrors(source, () => {
+  listenForErrors(source, () => {
     // Ignored here: the pump gets the error again when it reads the source.
   });
   try {

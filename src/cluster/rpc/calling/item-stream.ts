@@ -9,13 +9,13 @@ import type { RpcStream } from '../service-types.js';
 import type { ItemReceiver } from './stream-call.js';
 
 /** The reader's handle on a running stream or channel call. */
-export interface FlowingCall {
+export interface RunningCall {
   request(count: number): void;
   cancel(): void;
 }
 
 /** Begins a call that passes its items to a receiver. Throws when the call cannot begin. */
-export type OpenCall<T> = (receiver: ItemReceiver<T>, credit: number) => FlowingCall;
+export type OpenCall<T> = (receiver: ItemReceiver<T>, credit: number) => RunningCall;
 
 /**
  * The `RpcStream` that a client returns. It can be read as an async iterator, with `drain` or as an Observable, and
@@ -49,8 +49,8 @@ export class ItemStream<T> implements RpcStream<T> {
     }
   }
 
-  #read(held: HeldItems | undefined): { readonly queue: CreditedQueue<T>; readonly call: FlowingCall } {
-    let call: FlowingCall | undefined;
+  #read(held: HeldItems | undefined): { readonly queue: CreditedQueue<T>; readonly call: RunningCall } {
+    let call: RunningCall | undefined;
     const queue = new CreditedQueue<T>(this.#credit, {
       request: (count) => call?.request(count),
       cancel: () => call?.cancel(),
@@ -91,7 +91,7 @@ export class ItemStream<T> implements RpcStream<T> {
   toObservable(): Observable<T> {
     return new Observable<T>((subscriber) => {
       let taken = 0;
-      let call: FlowingCall | undefined;
+      let call: RunningCall | undefined;
       const receiver: ItemReceiver<T> = {
         item: (value) => {
           subscriber.next(value);
@@ -118,7 +118,7 @@ class Drain<T> implements ItemReceiver<T> {
   readonly #project: (item: T) => unknown;
   readonly #resolve: (failure?: Promise<never>) => void;
   readonly #reject: (error: unknown) => void;
-  call: FlowingCall | undefined;
+  call: RunningCall | undefined;
   #working = 0;
   #ended = false;
   #failed = false;

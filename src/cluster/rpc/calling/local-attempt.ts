@@ -3,7 +3,7 @@ import type { LocalCheck } from './local-check.js';
 import type { AttemptListener, StreamAttempt } from './stream-attempt.js';
 import type { ErrorOrigin } from '../../../base/error-body.js';
 import { readError, writeError } from '../remote-error.js';
-import type { AnswerPort, ServedCall } from '../serving/served-call.js';
+import type { ResponsePort, ServedCall } from '../serving/served-call.js';
 
 /**
  * An attempt of a stream or channel call whose handler is on this node. Values are passed by reference; credit,
@@ -54,7 +54,7 @@ export class LocalAttempt implements StreamAttempt {
 }
 
 /** The handler's side of a local stream or channel call. */
-export class LocalPort implements AnswerPort {
+export class LocalPort implements ResponsePort {
   readonly #listener: AttemptListener;
   readonly #origin: ErrorOrigin;
   readonly #check: LocalCheck;

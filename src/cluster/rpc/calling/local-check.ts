@@ -1,4 +1,4 @@
-import { findDataFault } from '../../../base/data.js';
+import { findDataError } from '../../../base/data.js';
 import { errorText, withoutCode } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -17,8 +17,8 @@ export class LocalCheck {
   readonly #codec: Codec;
   readonly #logger: Logger;
   readonly #isStrict: boolean;
-  #isInputDue: boolean;
-  #isAnswerDue: boolean;
+  #isInputUnchecked: boolean;
+  #isResponseUnchecked: boolean;
 
   /** `name` identifies the method in warnings. */
   constructor(name: string, codec: Codec, logger: Logger, isStrict: boolean) {
@@ -26,8 +26,8 @@ export class LocalCheck {
     this.#codec = codec;
     this.#logger = logger;
     this.#isStrict = isStrict;
-    this.#isInputDue = !isStrict;
-    this.#isAnswerDue = !isStrict;
+    this.#isInputUnchecked = !isStrict;
+    this.#isResponseUnchecked = !isStrict;
   }
 
   /** Returns the value for the receiver. With `checkValues`, it throws `invalid-value` for one that could not be sent. */
@@ -39,16 +39,16 @@ export class LocalCheck {
 
   /** Like `passItem`, and checks the first input for a warning. */
   passInput(value: unknown): unknown {
-    if (!this.#isInputDue) return this.passItem(value);
-    this.#isInputDue = false;
+    if (!this.#isInputUnchecked) return this.passItem(value);
+    this.#isInputUnchecked = false;
     this.#check('input', value);
     return value;
   }
 
   /** Like `passItem`, and checks the first response for a warning. */
   passResponse(value: unknown): unknown {
-    if (!this.#isAnswerDue) return this.passItem(value);
-    this.#isAnswerDue = false;
+    if (!this.#isResponseUnchecked) return this.passItem(value);
+    this.#isResponseUnchecked = false;
     this.#check('answer', value);
     return value;
   }
@@ -63,10 +63,10 @@ export class LocalCheck {
       const text = 'a call inside this node has a value that other nodes cannot get; use plain data';
       return this.#logger.warn(text, { method: this.#name, part, why });
     }
-    const fault = findDataFault(value, (one) => findClassOf(one)?.encode(one) ?? one);
-    if (fault === undefined) return;
+    const dataError = findDataError(value, (one) => findClassOf(one)?.encode(one) ?? one);
+    if (dataError === undefined) return;
     const text =
       'a call inside this node passes an instance that other nodes get as plain data; use plainData or registerClass';
-    this.#logger.warn(text, { method: this.#name, part, at: fault.path === '' ? 'the value' : fault.path });
+    this.#logger.warn(text, { method: this.#name, part, at: dataError.path === '' ? 'the value' : dataError.path });
   }
 }

@@ -58,7 +58,7 @@ export class RpcClients implements PoolContext {
   readonly #deps: RpcClientsDeps;
   readonly #options: ResolvedRpcOptions;
   /** The contracts of this node's clients, by service and hash. New instances are compared with them. */
-  readonly #wanted = new Map<string, Map<number, ServiceDescription>>();
+  readonly #clientContracts = new Map<string, Map<number, ServiceDescription>>();
   /** The methods that clients without options share, by contract. */
   readonly #methods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
   /** Cache of the methods for calls without a client. */
@@ -135,28 +135,28 @@ export class RpcClients implements PoolContext {
    * Finds the method of a contract, for calls without a client. It is cached, so that its statistics about instances
    * persist.
    */
-  findMethod(wanted: ServiceDescription, name: string): ClientMethod {
-    const { kind, raw } = wanted.methods[name] ?? { kind: '', raw: false };
-    const key = `${wanted.name}/${name}/${wanted.version}/${kind}/${raw}`;
+  findMethod(expected: ServiceDescription, name: string): ClientMethod {
+    const { kind, raw } = expected.methods[name] ?? { kind: '', raw: false };
+    const key = `${expected.name}/${name}/${expected.version}/${kind}/${raw}`;
     const known = this.#named.get(key);
     if (known !== undefined) return known;
-    const method = this.#createMethod(wanted, name, { retry: this.#createRetry({}) });
+    const method = this.#createMethod(expected, name, { retry: this.#createRetry({}) });
     this.#named.set(key, method);
     return method;
   }
 
   /** Creates the pool of instances on which `method` can be called, or any method if that is `undefined`. */
-  createPool(wanted: ServiceDescription, method: string | undefined): TargetPool {
+  createPool(expected: ServiceDescription, method: string | undefined): TargetPool {
     const { breaker, inFlightMax } = this.#options;
     const balancer = new Balancer(this.#deps.random);
-    return new TargetPool(this, { wanted, method, limits: { breaker, inFlightMax }, balancer });
+    return new TargetPool(this, { wanted: expected, method, limits: { breaker, inFlightMax }, balancer });
   }
 
   #methodsOf(contract: ServiceContract, options: ClientOptions): ReadonlyMap<string, ClientMethod> {
     const isShared = Object.values(options).every((value) => value === undefined);
     const known = isShared ? this.#methods.get(contract) : undefined;
     if (known !== undefined) return known;
-    this.#addWanted(contract.description);
+    this.#addClientContract(contract.description);
     const parts = { ...options, retry: this.#createRetry(options) };
     const names = Object.keys(contract.methods);
     const methods = new Map(names.map((name) => [name, this.#createMethod(contract.description, name, parts)]));
@@ -164,27 +164,27 @@ export class RpcClients implements PoolContext {
     return methods;
   }
 
-  #addWanted(description: ServiceDescription): void {
+  #addClientContract(description: ServiceDescription): void {
     const { name, hash } = description;
-    const wanted = this.#wanted.get(name) ?? new Map<number, ServiceDescription>();
-    if (wanted.has(hash)) return;
-    this.#wanted.set(name, wanted.set(hash, description));
+    const expected = this.#clientContracts.get(name) ?? new Map<number, ServiceDescription>();
+    if (expected.has(hash)) return;
+    this.#clientContracts.set(name, expected.set(hash, description));
     for (const instance of this.instances(name)) this.#compare(description, instance);
   }
 
   #instanceChanged(event: InstanceEvent): void {
     if (event.kind === 'added') {
-      const wanted = this.#wanted.get(event.instance.service.name);
-      for (const description of wanted?.values() ?? []) this.#compare(description, event.instance);
+      const expected = this.#clientContracts.get(event.instance.service.name);
+      for (const description of expected?.values() ?? []) this.#compare(description, event.instance);
     }
     this.update();
   }
 
-  #compare(wanted: ServiceDescription, instance: ServiceInstance): void {
-    const mismatch = findMismatch(wanted, instance.service);
+  #compare(expected: ServiceDescription, instance: ServiceInstance): void {
+    const mismatch = findMismatch(expected, instance.service);
     if (mismatch === undefined) return;
     const { why, isComplete } = mismatch;
-    const fields = { service: wanted.name, node: instance.node, id: instance.id, why };
+    const fields = { service: expected.name, node: instance.node, id: instance.id, why };
     const { logger } = this.#deps;
     if (isComplete) {
       logger.warn('a service has another contract than its client here; deploy the same major version', fields);
@@ -197,24 +197,24 @@ export class RpcClients implements PoolContext {
   }
 
   #createMethod(
-    wanted: ServiceDescription,
+    expected: ServiceDescription,
     name: string,
     parts: { retry: RetryPolicy; select?: ClientOptions['select']; timeoutMs?: number },
   ): ClientMethod {
-    const description = wanted.methods[name];
-    if (description === undefined) throw new ClusterError('not-found', `${wanted.name} has no method ${name}`);
+    const description = expected.methods[name];
+    if (description === undefined) throw new ClusterError('not-found', `${expected.name} has no method ${name}`);
     const timeoutMs = parts.timeoutMs ?? this.#options.timeoutMs;
     const { shared } = this;
     const queue = new CallQueue(shared);
     const codec = description.raw ? this.#rawCodec : this.#deps.codec;
     return {
-      service: wanted.name,
+      service: expected.name,
       name,
       kind: description.kind,
       idempotent: description.idempotent,
       codec,
-      local: this.#findLocalCheck(wanted.name, name, codec),
-      pool: this.createPool(wanted, name),
+      local: this.#findLocalCheck(expected.name, name, codec),
+      pool: this.createPool(expected, name),
       retry: parts.retry,
       select: parts.select ?? this.#options.select,
       timeoutMs,

@@ -65,7 +65,7 @@ function open(
     onComplete() {
       if (!hasFailed) sink.onComplete();
     },
-    onFail: (fault) => sink.onFail(fault),
+    onFail: (error) => sink.onFail(error),
     onCredit: () => sink.onCredit(),
     onCancel: () => sink.onCancel(),
   });

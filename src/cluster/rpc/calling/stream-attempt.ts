@@ -9,7 +9,7 @@ import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
 import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData } from '../raw-codec.js';
-import { type FailedAttempt, readFault, type ServerEnd, writeError } from '../remote-error.js';
+import { type FailedAttempt, toFailedAttempt, type ServerEnd, writeError } from '../remote-error.js';
 
 /** One attempt of a stream or channel call, over a link or inside this node. */
 export interface StreamAttempt {
@@ -115,8 +115,8 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
     else this.#queue.after(() => this.#end());
   }
 
-  onFail(fault: StreamFault): void {
-    const failure = readFault(fault, this.#node, this.#shared.findServerEnd?.());
+  onFail(streamError: StreamFault): void {
+    const failure = toFailedAttempt(streamError, this.#node, this.#shared.findServerEnd?.());
     if (this.#queue === undefined) this.#listener.failed(failure);
     else this.#queue.after(() => this.#listener.failed(failure));
   }

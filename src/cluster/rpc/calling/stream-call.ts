@@ -10,7 +10,7 @@ import type { ActiveCall } from './call-queue.js';
 import { nameCall, rejectAtCaller } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';
-import { findSizeFault } from '../payload-size.js';
+import { findSizeError } from '../payload-size.js';
 import { captureEntry, type EnterContext } from '../emit-in.js';
 import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.js';
 import type { FailedAttempt } from '../remote-error.js';
@@ -109,7 +109,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     shared.counters.calls.add();
     shared.active.add(this);
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) shared.deadlines.set(this, this.deadlineAt);
-    this.#parts.plan.abort?.start((reason) => this.#giveUp(cancelledError(reason)));
+    this.#parts.plan.abort?.start((reason) => this.#terminate(cancelledError(reason)));
     retry.earn();
     this.#try();
     const { method, input } = this.#parts;
@@ -139,13 +139,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   abandon(error: ClusterError): void {
-    this.#giveUp(error);
+    this.#terminate(error);
   }
 
   onDeadline(): void {
     const { service, name, shared } = this.#parts.method;
     shared.counters.deadlines.add();
-    this.#giveUp(new ClusterError('deadline-exceeded', `${service}.${name} ran out of time`), true);
+    this.#terminate(new ClusterError('deadline-exceeded', `${service}.${name} ran out of time`), true);
   }
 
   value(value: unknown): void {
@@ -209,7 +209,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const attempt = this.#current;
     this.#current = undefined;
     attempt?.fail(error);
-    this.#giveUp(error);
+    this.#terminate(error);
   }
 
   dropped(): void {
@@ -232,11 +232,11 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#target = target;
     this.#startedAt = now;
     target.begin(now);
-    if (target.isLocal) this.#openHere(target);
-    else this.#openThere(target);
+    if (target.isLocal) this.#openLocal(target);
+    else this.#openRemote(target);
   }
 
-  #openThere(target: Target): void {
+  #openRemote(target: Target): void {
     const { method, input, credit } = this.#parts;
     const { shared, kind } = method;
     const { link } = target;
@@ -252,7 +252,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     }
     const attempt = new LinkAttempt(this, codec, target.node, shared);
     const metadata = shared.routes.write(target, link, method, this.#head());
-    const error = findSizeFault(link, metadata, data);
+    const error = findSizeError(link, metadata, data);
     if (error !== undefined) return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
     const interaction = kind === 'channel' ? 'channel' : 'stream';
     const stream = link.open({ kind: 'rpc', interaction, metadata, data, credit }, attempt);
@@ -261,7 +261,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#current = attempt;
   }
 
-  #openHere(target: Target): void {
+  #openLocal(target: Target): void {
     const { method, input, credit } = this.#parts;
     const { shared, kind, service, name, local } = method;
     let passed: unknown;
@@ -314,14 +314,14 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     if (!notExecuted) this.#hasRun = true;
     // After an item even an idempotent stream is not repeated, because the reader would get the first items twice.
     const mayRepeat = idempotent && !this.#flowing && this.#parts.method.kind === 'stream';
-    const judged = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attempt };
+    const attemptFailure = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attempt };
     const isLeftToCaller = this.#parts.options[retriedByCaller]?.(error) === true;
-    const delayMs = this.#flowing || isLeftToCaller ? undefined : retry.decide(judged);
+    const delayMs = this.#flowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
-      this.#tellFailure(error, !notExecuted || error.node !== undefined);
+      this.#reportFailure(error, !notExecuted || error.node !== undefined);
       return;
     }
     shared.counters.retries.add();
@@ -335,19 +335,19 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
    * Ends the call from this side and cancels its attempt. `isOwn` means that the error belongs to this call alone, so
    * its stack may be replaced.
    */
-  #giveUp(reason: ClusterError, isOwn = false): void {
+  #terminate(reason: ClusterError, isOwn = false): void {
     if (this.#ended) return;
     const attempt = this.#current;
     const error = attempt === undefined && !this.#hasRun && !this.#flowing ? notRun(reason) : reason;
     this.#end(false);
     attempt?.cancel(error);
-    this.#tellFailure(error, isOwn);
+    this.#reportFailure(error, isOwn);
   }
 
-  #tellFailure(error: ClusterError, needsCaller: boolean): void {
+  #reportFailure(error: ClusterError, needsCallerStack: boolean): void {
     const { method } = this.#parts;
     method.shared.counters.failed.add();
-    this.#receiver.failed(error, needsCaller ? () => rejectAtCaller(method, error) : undefined);
+    this.#receiver.failed(error, needsCallerStack ? () => rejectAtCaller(method, error) : undefined);
   }
 
   #leaveTarget(peerFailed: boolean): void {

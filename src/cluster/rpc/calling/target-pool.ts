@@ -51,7 +51,7 @@ export class TargetPool {
   readonly #targets = new Map<ServiceInstance, Target>();
   #reachable: readonly Target[] = [];
   /** The reachable targets that a call without a filter may use. See `#prefer`. */
-  #near: readonly Target[] = [];
+  #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #atNode = new Map<string, readonly Target[]>();
   /** The context's `revision` for which the lists were built. */
@@ -73,7 +73,7 @@ export class TargetPool {
     let candidates = this.#findCandidates(options);
     if (candidates.length === 0) return this.findReason(options);
     if (options.idempotencyKey !== undefined) {
-      candidates = candidates.filter(knowsKeys);
+      candidates = candidates.filter(supportsIdempotencyKeys);
       if (candidates.length === 0) {
         const text = `no instance of ${this.#parts.wanted.name} takes an idempotency key; it needs a node of this release in this cluster`;
         return new ClusterError('incompatible', text);
@@ -83,7 +83,7 @@ export class TargetPool {
       const others = candidates.filter((target) => !excluded.includes(target));
       if (others.length > 0) candidates = others;
     }
-    if (hasClosed(candidates, now)) {
+    if (hasUnavailable(candidates, now)) {
       candidates = candidates.filter((target) => target.acceptsCalls(now));
       if (candidates.length === 0) {
         return new ClusterError(
@@ -108,30 +108,32 @@ export class TargetPool {
         `no node serves ${name}; start a node that registers it, and check seeds and key`,
       );
     }
-    const asked = all.filter(({ node, id, tags }) => matches({ node, instanceId: id, tags }, options));
-    if (asked.length === 0) {
+    const matching = all.filter(({ node, id, tags }) => matches({ node, instanceId: id, tags }, options));
+    if (matching.length === 0) {
       const text = `no instance of ${name} ${describeFilter(options)}; it is served at ${listNodes(all)}`;
       return new ClusterError('not-found', text, { details: all.map(({ node }) => node) });
     }
-    const known = asked.filter((instance) => this.#targets.has(instance));
+    const known = matching.filter((instance) => this.#targets.has(instance));
     if (known.length > 0) {
       const text =
         this.#context.findServerEnd?.()?.message ??
         `no node that serves ${name} can be reached; it is served at ${listNodes(known)}`;
       return new ClusterError('unavailable', text, { details: known.map(({ node }) => node) });
     }
-    const whys = asked.map((instance) => `${instance.node}: ${this.#findFault(instance) ?? ''}`);
-    return new ClusterError('incompatible', `${name} is served with another contract: ${whys[0]}`, { details: whys });
+    const reasons = matching.map((instance) => `${instance.node}: ${this.#findIncompatibleReason(instance) ?? ''}`);
+    return new ClusterError('incompatible', `${name} is served with another contract: ${reasons[0]}`, {
+      details: reasons,
+    });
   }
 
   #findCandidates(options: CallOptions): readonly Target[] {
     const { reachable } = this;
     const { node, instanceId, tags } = options;
-    const isKept = instanceId === undefined && tags === undefined;
-    const known = isKept ? (node === undefined ? this.#near : this.#atNode.get(node)) : undefined;
+    const isCacheable = instanceId === undefined && tags === undefined;
+    const known = isCacheable ? (node === undefined ? this.#preferred : this.#atNode.get(node)) : undefined;
     if (known !== undefined) return known;
     const found = this.#prefer(reachable.filter((target) => matches(target, options)));
-    if (isKept && node !== undefined && found.length > 0) this.#atNode.set(node, found);
+    if (isCacheable && node !== undefined && found.length > 0) this.#atNode.set(node, found);
     return found;
   }
 
@@ -154,13 +156,13 @@ export class TargetPool {
     const present = new Set(instances);
     for (const instance of this.#targets.keys()) if (!present.has(instance)) this.#targets.delete(instance);
     for (const instance of instances) {
-      if (this.#targets.has(instance) || this.#findFault(instance) !== undefined) continue;
+      if (this.#targets.has(instance) || this.#findIncompatibleReason(instance) !== undefined) continue;
       const isLocal = instance.node === this.#context.selfName;
       this.#targets.set(instance, new Target(instance, isLocal, this.#parts.limits));
     }
     for (const target of this.#targets.values()) if (!target.isLocal) this.#context.refresh(target);
     this.#reachable = [...this.#targets.values()].filter((target) => target.reachable);
-    this.#near = this.#prefer(this.#reachable);
+    this.#preferred = this.#prefer(this.#reachable);
     this.#atNode.clear();
   }
 
@@ -169,14 +171,14 @@ export class TargetPool {
    * services, if there are others.
    */
   #prefer(targets: readonly Target[]): readonly Target[] {
-    const near = findNear(targets);
+    const near = preferOwnCluster(targets);
     if (this.#context.isLeaving !== true || isSystemService(this.#parts.wanted.name)) return near;
     const others = near.filter(({ isLocal }) => !isLocal);
     return others.length > 0 ? others : near;
   }
 
   /** Returns why an instance cannot be called. */
-  #findFault({ service }: ServiceInstance): string | undefined {
+  #findIncompatibleReason({ service }: ServiceInstance): string | undefined {
     const { wanted, method } = this.#parts;
     if (method !== undefined) return findIncompatibility(wanted, service, method);
     const mismatch = findMismatch(wanted, service);
@@ -185,7 +187,7 @@ export class TargetPool {
 }
 
 /** Omits the instances of edges and of the hub, unless there are no others. */
-function findNear(targets: readonly Target[]): readonly Target[] {
+function preferOwnCluster(targets: readonly Target[]): readonly Target[] {
   const near = targets.filter((target) => !isEdgeInstance(target.instance));
   return near.length === 0 || near.length === targets.length ? targets : near;
 }
@@ -194,11 +196,11 @@ function findNear(targets: readonly Target[]): readonly Target[] {
  * Returns true if a target supports idempotency keys. Edge instances do not: their link drops the login, so the keys of
  * different users would collide.
  */
-function knowsKeys({ instance, isLocal, link }: Target): boolean {
+function supportsIdempotencyKeys({ instance, isLocal, link }: Target): boolean {
   return !isEdgeInstance(instance) && (isLocal || link?.peer.capabilities.has(idempotencyCapability) === true);
 }
 
-function hasClosed(targets: readonly Target[], now: MonotonicMs): boolean {
+function hasUnavailable(targets: readonly Target[], now: MonotonicMs): boolean {
   for (const target of targets) if (!target.acceptsCalls(now)) return true;
   return false;
 }

@@ -1,5 +1,5 @@
 import { Breaker, type BreakerOptions } from '../machine/breaker.js';
-import { moveLatency } from '../machine/balance.js';
+import { updateLatency } from '../machine/balance.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { Link } from '../../link/api.js';
 import type { ServiceInstance } from '../api.js';
@@ -85,6 +85,6 @@ export class Target implements SelectCandidate {
   end(now: MonotonicMs, startedAt: MonotonicMs, peerFailed: boolean): void {
     this.pending -= 1;
     this.#breaker.end(now, peerFailed);
-    if (!peerFailed) this.latencyMs = moveLatency(this.latencyMs, now - startedAt);
+    if (!peerFailed) this.latencyMs = updateLatency(this.latencyMs, now - startedAt);
   }
 }

@@ -19,10 +19,10 @@ import { CallQueue, type QueuedCall } from './call-queue.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
 import { cancelledError } from './calling-context.js';
 import { LinkCodec } from '../link-values.js';
-import { findSizeFault } from '../payload-size.js';
+import { findSizeError } from '../payload-size.js';
 import { decodeData, releaseData } from '../raw-codec.js';
-import { readError, readFault, writeError } from '../remote-error.js';
-import type { AnswerPort, ServedCall } from '../serving/served-call.js';
+import { readError, toFailedAttempt, writeError } from '../remote-error.js';
+import type { ResponsePort, ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
 
 /**
@@ -39,7 +39,7 @@ import type { Target } from './target.js';
  * This is a hot path. One object serves as the stream's request, its sink, the `CallQueue` entry and the port of a
  * local handler. So a plain call allocates one object and one promise, with no closures and no timer.
  */
-export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedCall {
+export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, QueuedCall {
   readonly #method: ClientMethod;
   readonly #input: unknown;
   readonly #plan: CallPlan;
@@ -86,7 +86,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     shared.counters.calls.add();
     if (kind === 'call') this.#timing = shared.counters.latency?.begin(shared.clock, this.#begunAt);
     (this.#plan.queue ?? new CallQueue(shared)).add(this);
-    this.#plan.abort?.start((reason) => this.#giveUp(cancelledError(reason), false));
+    this.#plan.abort?.start((reason) => this.#terminate(cancelledError(reason), false));
     retry.earn();
     this.#try(this.#begunAt);
     return promise;
@@ -94,7 +94,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 
   /** Fails the call because this node is stopping. */
   abandon(error: ClusterError): void {
-    this.#giveUp(error, false);
+    this.#terminate(error, false);
   }
 
   onDeadline(): void {
@@ -108,12 +108,12 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     const { service, name } = this.#method;
     const at = this.#target === undefined ? '' : ` at ${this.#target.node}`;
     const text = `${service}.${name}${at} did not answer within ${Math.round(this.#plan.timeoutMs)} ms`;
-    this.#giveUp(new ClusterError('deadline-exceeded', text), true);
+    this.#terminate(new ClusterError('deadline-exceeded', text), true);
   }
 
   onNext(payload: PayloadView): void {
     if (this.queue === undefined) return;
-    this.#markKnown();
+    this.#markRouteKnown();
     const codec = this.#codec ?? this.#method.codec;
     if (isLongValue(payload) && codec instanceof LinkCodec) return this.#readLong(payload, codec);
     try {
@@ -129,11 +129,11 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     if (this.queue !== undefined && this.#current !== undefined && !this.#isDecoding) this.#succeed(undefined);
   }
 
-  onFail(fault: StreamFault): void {
+  onFail(streamError: StreamFault): void {
     if (this.queue === undefined) return;
     const end = this.#method.shared.findServerEnd?.();
-    const { error, notExecuted, peerFailed } = readFault(fault, this.#target?.node ?? '', end);
-    if (fault.kind === 'remote' && !notExecuted) this.#markKnown();
+    const { error, notExecuted, peerFailed } = toFailedAttempt(streamError, this.#target?.node ?? '', end);
+    if (streamError.kind === 'remote' && !notExecuted) this.#markRouteKnown();
     this.#failed(error, notExecuted, peerFailed);
   }
 
@@ -202,19 +202,19 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     this.#target = target;
     if (this.#past !== undefined) this.#past.retriedAt = now;
     target.begin(now);
-    if (target.isLocal) this.#callHere(target, now);
-    else this.#callThere(target, now);
+    if (target.isLocal) this.#callLocal(target, now);
+    else this.#callRemote(target, now);
   }
 
-  #callThere(target: Target, now: MonotonicMs): void {
+  #callRemote(target: Target, now: MonotonicMs): void {
     const { codec: own, kind, shared } = this.#method;
     const { link } = target;
     const codec = link === undefined ? own : shared.values.codecFor(link, own);
     if (codec !== this.#codec && !this.#encode(codec)) return;
     if (link !== undefined) {
-      this.metadata = this.#describe(target, link, now);
-      const wrong = findSizeFault(link, this.metadata, this.data);
-      if (wrong !== undefined) return this.#failed(wrong, true, false);
+      this.metadata = this.#encodeMetadata(target, link, now);
+      const sizeError = findSizeError(link, this.metadata, this.data);
+      if (sizeError !== undefined) return this.#failed(sizeError, true, false);
     }
     const opened = link?.open(this, this);
     if (opened === undefined || typeof opened === 'string') {
@@ -226,7 +226,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     if (kind === 'one-way') this.#succeed(undefined);
   }
 
-  #callHere(target: Target, now: MonotonicMs): void {
+  #callLocal(target: Target, now: MonotonicMs): void {
     const { service, name, kind, shared, local } = this.#method;
     let input: unknown;
     try {
@@ -249,7 +249,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   }
 
   /** The metadata of the request. */
-  #describe(target: Target, link: Link, now: MonotonicMs): Uint8Array {
+  #encodeMetadata(target: Target, link: Link, now: MonotonicMs): Uint8Array {
     const { routes } = this.#method.shared;
     const { route } = target;
     const { depth, headers } = this.#plan;
@@ -321,9 +321,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
    * Rejects by resolving with a rejected promise. A pending call thus holds no `reject` function, which is one object
    * less for the garbage collector to copy.
    */
-  #reject(cause: ClusterError, needsCaller: boolean): void {
+  #reject(cause: ClusterError, needsCallerStack: boolean): void {
     this.#method.shared.counters.failed.add();
-    this.#resolve(needsCaller ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
+    this.#resolve(needsCallerStack ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
   /** Handles a failed attempt: schedules a retry, or rejects the call. */
@@ -339,9 +339,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#settle();
       // `notExecuted` applies only to the last attempt. If an earlier one may have run, report its error instead.
-      const told = notExecuted ? (past?.mayHaveRun ?? error) : error;
+      const reported = notExecuted ? (past?.mayHaveRun ?? error) : error;
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
-      this.#reject(told, !notExecuted || told.node !== undefined);
+      this.#reject(reported, !notExecuted || reported.node !== undefined);
       return;
     }
     shared.counters.retries.add();
@@ -364,7 +364,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   }
 
   /** Ends the call from this side and cancels its attempt. */
-  #giveUp(reason: ClusterError, peerFailed: boolean): void {
+  #terminate(reason: ClusterError, peerFailed: boolean): void {
     if (this.queue === undefined) return;
     const current = this.#current;
     const error = this.#mayHaveRun() ? reason : notRun(reason);
@@ -401,7 +401,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
   }
 
   /** Records that the peer knows the route number, so that later calls need not define it. */
-  #markKnown(): void {
+  #markRouteKnown(): void {
     const route = this.#target?.route;
     const current = this.#current;
     const link = current !== undefined && 'link' in current ? current.link : undefined;

@@ -7,7 +7,7 @@ import type { StreamCaller } from '../call-scope.js';
 import { findIncompatibility, type ServiceContract } from '../contract.js';
 import type { RpcInvokeOptions } from '../rpc-manager.js';
 import type { CallAllResult, CallOptions } from '../service-types.js';
-import { checkInvocation, findCallFault } from './call-options.js';
+import { checkInvocation, findCallOptionsError } from './call-options.js';
 import { captureCaller } from './calling-context.js';
 import { callOnce, createStream } from './client-builder.js';
 import type { RpcClients } from './rpc-clients.js';
@@ -72,8 +72,8 @@ export async function callAll(
   contract: ServiceContract,
   { method: name, input, options }: { readonly method: string; readonly input: unknown; readonly options: CallOptions },
 ): Promise<readonly CallAllResult<unknown>[]> {
-  const wrong = findCallFault(options);
-  if (wrong !== undefined) throw wrong;
+  const optionsError = findCallOptionsError(options);
+  if (optionsError !== undefined) throw optionsError;
   if (options.idempotencyKey !== undefined) {
     throw new ClusterError('invalid-options', 'callAll takes no idempotencyKey, because only one instance would run');
   }

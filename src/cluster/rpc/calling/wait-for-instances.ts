@@ -3,7 +3,7 @@ import { ClusterError, notRun } from '../../../base/errors.js';
 import type { ServiceDescription } from '../api.js';
 import type { RpcClients } from './rpc-clients.js';
 
-export interface Wanted {
+export interface InstanceRequirement {
   readonly service: ServiceDescription;
   readonly instancesMin: number;
   readonly timeoutMs: number;
@@ -13,7 +13,10 @@ export interface Wanted {
  * Resolves when enough instances of a service can be called. Rejects with `incompatible` or `deadline-exceeded` when time is up, and with
  * `stopped` as soon as this node stops.
  */
-export function waitForInstances(clients: RpcClients, { service, instancesMin, timeoutMs }: Wanted): Promise<void> {
+export function waitForInstances(
+  clients: RpcClients,
+  { service, instancesMin, timeoutMs }: InstanceRequirement,
+): Promise<void> {
   const pool = clients.createPool(service, undefined);
   const { clock } = clients.shared;
   return new Promise((resolve, reject) => {

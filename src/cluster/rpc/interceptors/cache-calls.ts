@@ -5,7 +5,7 @@ import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import { readField } from '../../../base/errors.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../../base/option-checks.js';
 import { userHeader, viaHeader } from '../../access/system-names.js';
-import { noTexts, readMeta, type Texts } from '../context-meta.js';
+import { emptyStringMap, readMeta, type StringMap } from '../context-meta.js';
 import { createMethodFilter, type MethodSelection } from './method-filter.js';
 
 /** Options of `cacheCalls`. */
@@ -49,15 +49,15 @@ export function cacheCalls(options: CacheCallsOptions): CallCache {
   checkNumber('bytesMax', bytesMax, 1, Number.MAX_SAFE_INTEGER);
   checkFunction('now', now);
   checkFunction('keyScope', keyScope);
-  const answers = new Answers({ ttlMs, bytesMax, now, keyScope });
+  const cache = new ResponseCache({ ttlMs, bytesMax, now, keyScope });
   const interceptor: ClientInterceptor = (call, next) =>
     call.kind === 'call' &&
     isSelected(call) &&
     call.options.idempotencyKey === undefined &&
     call.options.signal?.aborted !== true
-      ? answers.get(call, next)
+      ? cache.get(call, next)
       : next(call);
-  return Object.assign(interceptor, { clear: () => answers.clear(), stats: () => answers.stats() });
+  return Object.assign(interceptor, { clear: () => cache.clear(), stats: () => cache.stats() });
 }
 
 const optionNames = new Set<keyof CacheCallsOptions>(['methods', 'ttlMs', 'bytesMax', 'keyScope', 'now']);
@@ -75,7 +75,7 @@ interface Entry {
   bytes: number;
 }
 
-class Answers {
+class ResponseCache {
   readonly #settings: Settings;
   readonly #codec = createMsgpackCodec();
   /** Entries by key, in the order in which they expire. */
@@ -116,16 +116,16 @@ class Answers {
   /**
    * The part of the key that identifies the caller. As with idempotency keys, a scope never spans two logins or edges.
    */
-  #ownerOf(headers: Texts = noTexts): unknown {
+  #ownerOf(headers: StringMap = emptyStringMap): unknown {
     const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });
     return typeof scope === 'string' ? [scope, headers[userHeader], headers[viaHeader]] : headers;
   }
 
   async #share(entry: Entry, load: () => Promise<Uint8Array>): Promise<Uint8Array> {
     try {
-      const answer = await entry.answer;
+      const response = await entry.answer;
       this.#stats.hits += 1;
-      return answer;
+      return response;
     } catch (error) {
       // The first caller cancelled, which must not fail the second.
       if (readField(error, 'code') === 'cancelled') return load();
@@ -139,19 +139,19 @@ class Answers {
     // Pass the input as a remote handler would get it. A local one must not see data that the key omits, such as
     // private fields.
     const sent = { ...call, input: toReceived(call.input) };
-    const answer = Promise.resolve(next(sent)).then((value) => new Uint8Array(this.#codec.encode(value)));
-    const entry = { expiresAt, answer, bytes: 0 };
+    const response = Promise.resolve(next(sent)).then((value) => new Uint8Array(this.#codec.encode(value)));
+    const entry = { expiresAt, answer: response, bytes: 0 };
     this.#remove(key);
     this.#entries.set(key, entry);
-    const [result] = await Promise.allSettled([answer]);
-    if (this.#entries.get(key) !== entry) return answer;
+    const [result] = await Promise.allSettled([response]);
+    if (this.#entries.get(key) !== entry) return response;
     const bytes = result.status === 'fulfilled' ? entryBytes + key.length + result.value.length : Infinity;
     if (bytes > this.#settings.bytesMax) this.#remove(key);
-    else this.#keep(entry, bytes);
-    return answer;
+    else this.#commit(entry, bytes);
+    return response;
   }
 
-  #keep(entry: Entry, bytes: number): void {
+  #commit(entry: Entry, bytes: number): void {
     entry.bytes = bytes;
     this.#stats.bytes += bytes;
     if (this.#stats.bytes <= this.#settings.bytesMax) return;

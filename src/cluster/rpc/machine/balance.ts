@@ -95,7 +95,7 @@ function isFaster(left: Candidate, right: Candidate): boolean {
 }
 
 /** Updates a moving average over about the last ten responses. It rises faster than it falls. */
-export function moveLatency(averageMs: number, sampleMs: number): number {
+export function updateLatency(averageMs: number, sampleMs: number): number {
   if (averageMs === 0) return sampleMs;
   return averageMs + (sampleMs - averageMs) * (sampleMs > averageMs ? 0.3 : 0.1);
 }

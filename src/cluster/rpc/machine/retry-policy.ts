@@ -67,17 +67,17 @@ export class RetryPolicy {
   readonly #options: RetryOptions;
   readonly #random: Random;
   /** Number of retries that the budget currently allows. May be fractional. */
-  #saved: number;
+  #budget: number;
 
   constructor(options: RetryOptions, random: Random) {
     this.#options = options;
     this.#random = random;
-    this.#saved = options.budgetMax;
+    this.#budget = options.budgetMax;
   }
 
   /** Adds a new call's share to the retry budget. */
   earn(): void {
-    if (this.#saved < this.#options.budgetMax) this.#saved += this.#options.budgetPercent / 100;
+    if (this.#budget < this.#options.budgetMax) this.#budget += this.#options.budgetPercent / 100;
   }
 
   /** Returns the delay before the next attempt, or `undefined` when there is to be none. */
@@ -86,8 +86,8 @@ export class RetryPolicy {
     if (!failure.notExecuted && !failure.idempotent) return undefined;
     const free = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
     if (!free) {
-      if (this.#saved < 1) return undefined;
-      this.#saved -= 1;
+      if (this.#budget < 1) return undefined;
+      this.#budget -= 1;
     }
     // Another node may accept what one has rejected, so the first retry has no delay.
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;

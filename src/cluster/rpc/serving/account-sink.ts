@@ -18,17 +18,17 @@ export function beyondCredit(): ClusterError {
 export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
-  readonly #counted: AccountCall | undefined;
+  readonly #accountCall: AccountCall | undefined;
   readonly #queue: ValueQueue;
   #state: 'new' | 'started' | 'refused' = 'new';
 
   constructor(
     port: StreamSink,
     call: ServedCall,
-    counted: AccountCall | undefined,
+    accountCall: AccountCall | undefined,
     openQueue: (receiver: ValueReceiver) => ValueQueue,
   ) {
-    this.#counted = counted;
+    this.#accountCall = accountCall;
     this.#port = port;
     this.#call = call;
     this.#queue = openQueue(this);
@@ -43,10 +43,10 @@ export class AccountSink implements StreamSink, ValueReceiver {
   take(value: unknown): void {
     try {
       if (this.#state === 'new') {
-        if (value !== undefined) this.#counted?.hold(value);
+        if (value !== undefined) this.#accountCall?.hold(value);
         this.#state = 'started';
         this.#call.start(value);
-      } else if (this.#call.receive(value)) this.#counted?.hold(value);
+      } else if (this.#call.receive(value)) this.#accountCall?.hold(value);
       else this.fail(beyondCredit());
     } catch (error) {
       this.fail(ClusterError.from(error, 'overloaded'));
@@ -69,9 +69,9 @@ export class AccountSink implements StreamSink, ValueReceiver {
     this.#queue.after(() => this.#port.onComplete());
   }
 
-  onFail(fault: StreamFault): void {
+  onFail(error: StreamFault): void {
     this.#queue.close();
-    this.#port.onFail(fault);
+    this.#port.onFail(error);
   }
 
   onCredit(): void {

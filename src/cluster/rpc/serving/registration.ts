@@ -5,14 +5,14 @@ import {
   checkInteger,
   checkObject,
   checkOptionNames,
-  findTextsFault,
+  findStringMapError,
   optionError,
 } from '../../../base/option-checks.js';
 import type { Counter } from '../../../io/metrics/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import type { MethodKind } from '../api.js';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { type AnyMethod, checkWordOf, isSchema, type ServiceContract } from '../contract.js';
+import { type AnyMethod, checkRpcName, isSchema, type ServiceContract } from '../contract.js';
 import type { RpcMetrics } from '../rpc-metrics.js';
 import type { CallContext, RegisterOptions } from '../service-types.js';
 import { findPreparation, type Preparation } from './long-inputs.js';
@@ -70,7 +70,7 @@ export function createRegistration(
 ): Registration {
   checkRegisterOptions(options);
   const id = options.id ?? 'default';
-  checkWordOf('id', id);
+  checkRpcName('id', id);
   checkHandlers(contract, handlers);
   const methods = new Map<string, ServedMethod>();
   const state = { isStopped: false };
@@ -95,16 +95,16 @@ export function createRegistration(
       ...shared.metrics.served(contract.name, name),
     });
   }
-  const keepsAnswers = options.keepAnswersMs !== undefined;
-  return { contract, id, tags: { ...shared.tags, ...options.tags }, keepsAnswers, methods, state };
+  const storesResponses = options.keepAnswersMs !== undefined;
+  return { contract, id, tags: { ...shared.tags, ...options.tags }, keepsAnswers: storesResponses, methods, state };
 }
 
 function checkRegisterOptions(options: RegisterOptions): void {
   checkOptionNames(options, optionNames, 'register');
   checkInteger('keepAnswersMs', options.keepAnswersMs ?? dayMs, 1000, 30 * dayMs);
   if (options.keyScope !== undefined) checkFunction('keyScope', options.keyScope);
-  const fault = options.tags === undefined ? undefined : findTextsFault('tags', options.tags);
-  if (fault !== undefined) throw fault;
+  const tagsError = options.tags === undefined ? undefined : findStringMapError('tags', options.tags);
+  if (tagsError !== undefined) throw tagsError;
 }
 
 const dayMs = 86_400_000;

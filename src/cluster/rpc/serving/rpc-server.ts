@@ -18,7 +18,7 @@ import { callerHeader, isSystemService, userHeader, viaHeader } from '../../acce
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
-import { bringsDefinitions, LinkCodec, type LinkValues } from '../link-values.js';
+import { isDefinitionsRequest, LinkCodec, type LinkValues } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
 import type { ErrorOrigin } from '../../../base/error-body.js';
@@ -29,7 +29,7 @@ import { HandlerQueue } from './handler-queue.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundRoute, RouteCache } from './route-cache.js';
-import { type AnswerPort, ServedCall, type ServingContext } from './served-call.js';
+import { type ResponsePort, ServedCall, type ServingContext } from './served-call.js';
 import { StreamPort } from './stream-port.js';
 import { withOptionalNulls } from './optional-nulls.js';
 
@@ -148,7 +148,7 @@ export class RpcServer {
   }
 
   /** Begins a call of this node to itself. Returns an error when that is not possible. */
-  beginLocal(known: FoundRoute, kind: MethodKind, head: CallHead, port: AnswerPort): ServedCall | ClusterError {
+  beginLocal(known: FoundRoute, kind: MethodKind, head: CallHead, port: ResponsePort): ServedCall | ClusterError {
     const found = this.#findCached(known, kind, head, true);
     if (found instanceof ClusterError) return found;
     if (!isFromOutside(head)) return new ServedCall(this.#deps.shared, found, head, port);
@@ -158,11 +158,11 @@ export class RpcServer {
   #accept(incoming: IncomingStream): StreamSink {
     const { stream, payload } = incoming;
     if (incoming.metadataForm === 'composite') return this.#acceptForeign(incoming);
-    if (bringsDefinitions(payload)) return this.#define(stream, payload);
+    if (isDefinitionsRequest(payload)) return this.#define(stream, payload);
     const request = this.#routesOf(stream.link).read(payload);
     if (request === undefined) return refuseMalformed(stream);
     const kind = kindOf[incoming.interaction];
-    const method = findAccountFault(stream.link, request.route.service) ?? this.#findCached(request, kind, request);
+    const method = findAccountError(stream.link, request.route.service) ?? this.#findCached(request, kind, request);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : this.#codecOf(stream.link);
     if (!isFromOutside(request)) return this.#begin(incoming, method, request, codec);
@@ -197,28 +197,28 @@ export class RpcServer {
     account: string,
   ): StreamSink {
     const { accounts, shared, origin } = this.#deps;
-    let counted: AccountCall | undefined;
+    let accountCall: AccountCall | undefined;
     try {
       if (accounts === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
       accounts.require(account, request.route.service);
       stream.link.peer.requireCall?.(request.route.service);
-      counted = accounts.openCall(account, this.#accountCallsMax, request.headers);
+      accountCall = accounts.openCall(account, this.#accountCallsMax, request.headers);
       const method = this.#findForClient(request, kindOf[interaction], accounts.mayCallAll(account));
       if (method instanceof ClusterError) throw method;
-      counted.isRaw = method.raw;
+      accountCall.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
       if (codec === undefined) throw this.#unknownType(request.dataType);
-      const port = new StreamPort(stream, codec, origin, counted);
+      const port = new StreamPort(stream, codec, origin, accountCall);
       const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
-      if (!hasInput) counted.check(payload, codec);
+      if (!hasInput) accountCall.check(payload, codec);
       const input = hasInput ? port.read(payload) : undefined;
-      if (input !== undefined) counted.hold(input);
-      const head = { ...request, headers: counted.toHeaders(request.headers) };
-      port.call = new ServedCall(counted.toContext(shared), method, head, port);
+      if (input !== undefined) accountCall.hold(input);
+      const head = { ...request, headers: accountCall.toHeaders(request.headers) };
+      port.call = new ServedCall(accountCall.toContext(shared), method, head, port);
       port.call.start(input);
       return port;
     } catch (error) {
-      counted?.end();
+      accountCall?.end();
       return this.#refuse(stream, ClusterError.from(error, 'invalid-value'));
     }
   }
@@ -228,16 +228,16 @@ export class RpcServer {
     const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
     const { account } = stream.link.peer;
     if (account !== undefined && codec instanceof LinkCodec) {
-      let counted: AccountCall | undefined;
+      let accountCall: AccountCall | undefined;
       try {
-        counted = this.#deps.accounts?.openCall(account, this.#accountCallsMax, request.headers);
+        accountCall = this.#deps.accounts?.openCall(account, this.#accountCallsMax, request.headers);
       } catch (error) {
         return this.#refuse(stream, ClusterError.from(error, 'overloaded'));
       }
-      const port = new StreamPort(stream, codec, this.#deps.origin, counted);
+      const port = new StreamPort(stream, codec, this.#deps.origin, accountCall);
       const { shared } = this.#deps;
-      port.call = new ServedCall(counted?.toContext(shared) ?? shared, method, request, port);
-      const sink = new AccountSink(port, port.call, counted, (receiver) =>
+      port.call = new ServedCall(accountCall?.toContext(shared) ?? shared, method, request, port);
+      const sink = new AccountSink(port, port.call, accountCall, (receiver) =>
         this.#longInputs.open(account, codec, receiver, method.prepare),
       );
       sink.start(hasInput ? payload : undefined);
@@ -284,11 +284,11 @@ export class RpcServer {
 
   #routesOf(link: Link): RouteCache {
     if (link === this.#lastLink) return this.#lastRoutes;
-    let book = this.#routeCaches.get(link.id);
-    if (book === undefined) this.#routeCaches.set(link.id, (book = new RouteCache(link.peer.wireVersion)));
+    let routes = this.#routeCaches.get(link.id);
+    if (routes === undefined) this.#routeCaches.set(link.id, (routes = new RouteCache(link.peer.wireVersion)));
     this.#lastLink = link;
-    this.#lastRoutes = book;
-    return book;
+    this.#lastRoutes = routes;
+    return routes;
   }
 
   #forget(link: Link): void {
@@ -310,7 +310,7 @@ export class RpcServer {
   #findForeignCodec(dataType: string | undefined): Codec | undefined {
     const type = dataType?.split(';', 1)[0]?.trim().toLowerCase() ?? '';
     if (unspecifiedTypes.has(type)) return this.#foreignCodecs[0];
-    const name = otherNames[type] ?? type;
+    const name = mediaTypeAliases[type] ?? type;
     return this.#foreignCodecs.find((codec) => codec.name === name);
   }
 
@@ -396,7 +396,7 @@ interface ForeignCall extends RoutedHead {
 const unspecifiedTypes: ReadonlySet<string> = new Set(['', '*/*', 'application/octet-stream', 'application/binary']);
 
 /** Aliases of the MessagePack media type. */
-const otherNames: Readonly<Record<string, string>> = {
+const mediaTypeAliases: Readonly<Record<string, string>> = {
   'application/x-msgpack': 'application/msgpack',
   'application/vnd.msgpack': 'application/msgpack',
 };
@@ -442,7 +442,7 @@ function firstOf<T>(items: ReadonlyMap<string, T> | undefined): T | undefined {
  * Rejects an account's call to any service but `scalebus.edge`, which checks permissions itself. All other services
  * trust their callers to be members or guests that know the cluster key.
  */
-function findAccountFault({ peer }: Link, service: string): ClusterError | undefined {
+function findAccountError({ peer }: Link, service: string): ClusterError | undefined {
   if (peer.account === undefined || service === 'scalebus.edge') return undefined;
   return new ClusterError('unauthorized', `account ${peer.account} may not call ${service}`);
 }

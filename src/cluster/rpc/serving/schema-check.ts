@@ -3,14 +3,14 @@ import { ClusterError } from '../../../base/errors.js';
 import { isThenable } from '../../../base/thenable.js';
 
 /** One validation issue that a schema found. */
-export interface SchemaFault {
+export interface SchemaIssue {
   /** Path of the invalid field, such as `readings.0.celsius`; empty for the value itself. */
   readonly path: string;
   readonly message: string;
 }
 
 /** Maximum number of issues in one error. */
-const faultsMax = 32;
+const issuesMax = 32;
 
 /** Returns the value that the schema returns, or a promise of it for an asynchronous schema. Throws `invalid-value`. */
 export function checkValue(schema: StandardSchemaV1, value: unknown, what: string): unknown {
@@ -19,7 +19,7 @@ export function checkValue(schema: StandardSchemaV1, value: unknown, what: strin
 }
 
 /** Like `checkValue`, for callers that cannot wait: an asynchronous schema is rejected. */
-export function checkValueNow(schema: StandardSchemaV1, value: unknown, what: string): unknown {
+export function checkValueSync(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = schema['~standard'].validate(value);
   if (!isThenable(result)) return takeResult(result, what);
   throw new ClusterError('invalid-value', `${what}: an asynchronous schema needs an AsyncIterable`);
@@ -28,12 +28,12 @@ export function checkValueNow(schema: StandardSchemaV1, value: unknown, what: st
 function takeResult(result: StandardSchemaV1.Result<unknown>, what: string): unknown {
   // Libraries may also set `issues` to null.
   if (!result.issues) return result.value;
-  const faults = result.issues.slice(0, faultsMax).map(toFault);
-  const listed = faults.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join('; ');
-  throw new ClusterError('invalid-value', `${what} does not fit its schema: ${listed}`, { details: faults });
+  const issues = result.issues.slice(0, issuesMax).map(toSchemaIssue);
+  const listed = issues.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join('; ');
+  throw new ClusterError('invalid-value', `${what} does not fit its schema: ${listed}`, { details: issues });
 }
 
-function toFault(issue: StandardSchemaV1.Issue): SchemaFault {
+function toSchemaIssue(issue: StandardSchemaV1.Issue): SchemaIssue {
   const path = (issue.path ?? []).map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
   return { path, message: issue.message };
 }

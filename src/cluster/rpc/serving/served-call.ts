@@ -17,17 +17,17 @@ import type { Link } from '../../link/api.js';
 import type { CallHead } from '../call-metadata.js';
 import type { CallScope, ScopedCall } from '../call-scope.js';
 import { CreditedQueue } from '../credited-queue.js';
-import { type AnswerStore, idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
+import { type ResponseStore, idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
 import type { Live, LiveList } from '../../../base/collections/live-list.js';
 import { isNotExecuted } from '../not-executed.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
-import { checkValue, checkValueNow } from './schema-check.js';
+import { checkValue, checkValueSync } from './schema-check.js';
 import type { CallContext, ServerInterceptor } from '../service-types.js';
 import type { ServedMethod } from './registration.js';
 import type { TurnClock } from '../turn-clock.js';
 
 /** The way back to the caller of a served call: an RSocket stream, or a local call. */
-export interface AnswerPort {
+export interface ResponsePort {
   /** Name of the calling node. */
   readonly caller: string;
   /** The caller's link. `undefined` for a local call. */
@@ -61,7 +61,7 @@ export interface ServingContext {
   readonly active: LiveList<ServedCall>;
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
   /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
-  responseStore?: AnswerStore;
+  responseStore?: ResponseStore;
   /** Number of items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
   dropped(count: number): void;
@@ -98,7 +98,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   readonly #shared: ServingContext;
   readonly #method: ServedMethod;
   readonly #head: CallHead;
-  readonly #port: AnswerPort;
+  readonly #port: ResponsePort;
   deadlineAt: MonotonicMs;
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
@@ -126,9 +126,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * True if the handler returned an Observable or a credit source. For a channel, it then reads its input independently
    * of the pump.
    */
-  #isReadingApart = false;
+  #hasPushSource = false;
   /** The input before validation. Released when the call ends. */
-  #given: unknown;
+  #rawInput: unknown;
   /** Ends the memory accounting of a handler for which no caller waits. */
   #releaseLate: (() => void) | undefined;
   /** True while `countLate` counts this handler, which delays the node's stop. */
@@ -139,7 +139,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #entered = false;
   #ended = false;
 
-  constructor(shared: ServingContext, method: ServedMethod, head: CallHead, port: AnswerPort) {
+  constructor(shared: ServingContext, method: ServedMethod, head: CallHead, port: ResponsePort) {
     this.#shared = shared;
     this.#method = method;
     this.#head = head;
@@ -221,8 +221,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     const late = this.#shared.usage?.late;
     if (late?.isNearLimit !== true) return undefined;
     // Exempt the one-way calls of programs, which would be lost without an error.
-    const isSpared = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
-    return isSpared ? undefined : late.findRefusal(this.#toWork(input));
+    const isExempt = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
+    return isExempt ? undefined : late.findRefusal(this.#toWork(input));
   }
 
   /** Runs the handler. `input` is the input of the call, or the first item of a channel. */
@@ -235,10 +235,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   /** Queues the call until `proceed`. Meanwhile it counts as active, and can end like any other. */
   wait(input: unknown): void {
-    this.#given = input;
+    this.#rawInput = input;
     // If the call ends while it is queued, there is no late handler to count.
     this.isHandled = true;
-    this.#outlive();
+    this.#activate();
   }
 
   /**
@@ -254,7 +254,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     this.#shared.active.delete(this);
     this.isHandled = false;
-    this.start(this.#given);
+    this.start(this.#rawInput);
   }
 
   /** Static, so that `start` allocates no closure. */
@@ -264,7 +264,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (this.#ended) return;
     const refusal = this.findRefusal(input);
     if (refusal !== undefined) return this.refuse(refusal);
-    this.#given = input;
+    this.#rawInput = input;
     this.#method.served.add();
     const { kind, latency } = this.#method;
     if (kind === 'call' || kind === 'one-way') {
@@ -272,22 +272,22 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     switch (this.#method.kind) {
       case 'call':
-        this.#answer(input);
+        this.#serveCall(input);
         return;
       case 'one-way':
-        this.#outlive();
+        this.#activate();
         // No caller waits, so account the handler's memory now. Only for logins: a program must not lose its one-way
         // calls to that limit.
-        if (this.#findLogin() !== undefined) this.#countLate();
-        void this.#awaitHandlerOfMessage(input);
+        if (this.#findLogin() !== undefined) this.#accountLateMemory();
+        void this.#serveOneWay(input);
         return;
       case 'stream':
-        this.#outlive();
-        void this.#answerMany(input);
+        this.#activate();
+        void this.#serveStream(input);
         return;
       case 'channel':
-        this.#outlive();
-        void this.#converse(input);
+        this.#activate();
+        void this.#serveChannel(input);
     }
   }
 
@@ -297,7 +297,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.itemCount += 1;
     const { input } = this.#method;
     try {
-      return this.#input.push(input === undefined ? value : checkValueNow(input, value, 'input'));
+      return this.#input.push(input === undefined ? value : checkValueSync(input, value, 'input'));
     } catch (error) {
       this.fail(error);
       return true;
@@ -312,16 +312,16 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** Resumes the pump, because the caller has granted credit. */
   credited(): void {
     const pump = this.#pump;
-    if (!this.#ended && pump !== undefined) this.#read(() => pump.credited());
+    if (!this.#ended && pump !== undefined) this.#inSourceContext(() => pump.credited());
   }
 
   /**
    * Runs work on the handler's source in the right async context. A source's code runs in the context of whoever reads
    * it.
    */
-  #read<T>(ask: () => T): T {
+  #inSourceContext<T>(work: () => T): T {
     const context = this.handlerContext ?? (this.#port.link === undefined ? undefined : createEmptyContext());
-    return context === undefined ? ask() : context.runInAsyncScope(ask);
+    return context === undefined ? work() : context.runInAsyncScope(work);
   }
 
   /** Ends the call without a response, because the caller cancelled or the link is lost. */
@@ -384,7 +384,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // Account the item's memory: it may wait for credit, and its source retains it until the next item.
     this.#items?.add(value);
     this.#items?.finish();
-    if (!mayWait) return output === undefined ? value : checkValueNow(output, value, 'output');
+    if (!mayWait) return output === undefined ? value : checkValueSync(output, value, 'output');
     if (output === undefined) return this.#encodeAhead(value);
     const checked = checkValue(output, value, 'output');
     return isThenable(checked)
@@ -397,18 +397,18 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   /** Serves a request-response call. If the handler is synchronous, responds without a promise or a timer. */
-  #answer(input: unknown): void {
+  #serveCall(input: unknown): void {
     const { input: inputSchema, output: outputSchema } = this.#method;
     try {
       const checked = inputSchema === undefined ? input : checkValue(inputSchema, input, 'input');
       const isEntered = !isPending(checked);
       const result = isEntered ? this.#enter(checked) : checked;
       if (!isEntered || isPending(result) || outputSchema !== undefined) {
-        this.#outlive();
+        this.#activate();
         void this.#awaitHandler(result, isEntered);
         return;
       }
-      this.#answerWith(result);
+      this.#respond(result);
     } catch (error) {
       this.fail(error);
     }
@@ -420,14 +420,14 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       const value = isObservable(result) ? await this.#readLast(result) : await result;
       const checked = this.check(value, true);
       // An unnecessary `await` would create two more promises.
-      this.#answerWith(isThenable(checked) ? await checked : checked);
+      this.#respond(isThenable(checked) ? await checked : checked);
     } catch (error) {
       this.fail(error);
     }
   }
 
   #readLast(source: Observable<unknown>): Promise<unknown> {
-    return this.#read(() => this.#lastOf(source));
+    return this.#inSourceContext(() => this.#lastOf(source));
   }
 
   /** The last item of an Observable. When the call ends first, the subscription ends too, and the promise stays pending. */
@@ -449,7 +449,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     });
   }
 
-  #answerWith(value: unknown): void {
+  #respond(value: unknown): void {
     this.#onHandled();
     if (this.#ended) return;
     this.#port.answer(value);
@@ -457,13 +457,13 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   /** Registers a call that continues asynchronously: adds it to the active list and sets its deadline timer. */
-  #outlive(): void {
+  #activate(): void {
     if (this.#ended) return;
     this.#shared.active.add(this);
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) this.#shared.deadlines.set(this, this.deadlineAt);
   }
 
-  async #awaitHandlerOfMessage(input: unknown): Promise<void> {
+  async #serveOneWay(input: unknown): Promise<void> {
     try {
       await this.#enter(await this.#checkInput(input));
       this.complete();
@@ -472,7 +472,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
   }
 
-  async #answerMany(input: unknown): Promise<void> {
+  async #serveStream(input: unknown): Promise<void> {
     try {
       const source = this.#enter(await this.#checkInput(input));
       // Await only a promise, because a Subject would lose what it emits meanwhile.
@@ -482,7 +482,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
   }
 
-  async #converse(first: unknown): Promise<void> {
+  async #serveChannel(first: unknown): Promise<void> {
     const { inputWindow } = this.#shared;
     const queue = new CreditedQueue<unknown>(inputWindow, {
       request: (count) => this.#port.request(count),
@@ -509,9 +509,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       this.#onHandled();
       return;
     }
-    this.#isReadingApart = isPushing(source);
+    this.#hasPushSource = isPushing(source);
     this.#items = this.#holdItems();
-    this.#pump = this.#read(() => startPump(source, this));
+    this.#pump = this.#inSourceContext(() => startPump(source, this));
     // The pump may have ended the call synchronously.
     if (this.#hasEnded()) this.#stopSources();
   }
@@ -542,8 +542,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return { owner, input, isBuiltIn: isSystemService(this.service) };
   }
 
-  #countLate(): void {
-    const held = [this.#head.headers, this.#input?.listHeld() ?? this.#given];
+  #accountLateMemory(): void {
+    const held = [this.#head.headers, this.#input?.listHeld() ?? this.#rawInput];
     this.#releaseLate ??= this.#shared.usage?.late?.add(this, this.#toWork(held));
   }
 
@@ -581,7 +581,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   #enter(input: unknown): unknown {
     if (this.#ended) throw new ClusterError('cancelled', 'the call ended before its handler ran');
-    const handler = this.idempotencyKey === undefined ? this.#method.handler : this.#keepAnswer();
+    const handler = this.idempotencyKey === undefined ? this.#method.handler : this.#withResponseStore();
     const { interceptors, scope } = this.#shared;
     this.#entered = true;
     return scope.run(this, interceptors.length === 0 ? handler : intercepted(handler, interceptors), input);
@@ -591,8 +591,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * Wraps the handler with the response store for an idempotency key. It runs inside the interceptors, so that they
    * check a repeated call too.
    */
-  #keepAnswer(): ServedMethod['handler'] {
-    const [{ responseStore, scope }, method, sent] = [this.#shared, this.#method, this.#given];
+  #withResponseStore(): ServedMethod['handler'] {
+    const [{ responseStore, scope }, method, sent] = [this.#shared, this.#method, this.#rawInput];
     // The handler starts asynchronously, and must still find its current call.
     scope.watch();
     return (input, context) => {
@@ -614,15 +614,15 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#ended = true;
     this.#timing?.end();
     if (this.isLive && !this.isHandled) {
-      this.#countLate();
+      this.#accountLateMemory();
       this.#holdStop(true);
     }
-    this.#given = undefined;
+    this.#rawInput = undefined;
     this.#shared.deadlines.cancel(this);
     this.#shared.active.delete(this);
     // Fail the input, so that a handler never mistakes partial input for complete input. A handler that reads
     // independently of its source has nothing that would catch the error, so it gets a normal end.
-    if (reason === undefined || this.#isReadingApart) this.#input?.end();
+    if (reason === undefined || this.#hasPushSource) this.#input?.end();
     else this.#input?.fail(reason);
     if (this.#pump !== undefined || this.#source !== undefined) this.#stopSources();
     if (reason !== undefined && this.#ownLimit === undefined) this.#abortHandler(reason);

@@ -12,7 +12,7 @@ import { decodeData, isRawValue } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
 import { beyondCredit } from './account-sink.js';
 import type { AccountCall } from './link-accounts.js';
-import type { AnswerPort, ServedCall } from './served-call.js';
+import type { ResponsePort, ServedCall } from './served-call.js';
 
 /** The result of `encodeAhead`. */
 class Encoded {
@@ -24,16 +24,16 @@ class Encoded {
 }
 
 /** Connects a `ServedCall` to its RSocket stream: encodes what the handler sends, and decodes what the caller sends. */
-export class StreamPort implements AnswerPort, StreamSink {
+export class StreamPort implements ResponsePort, StreamSink {
   readonly #stream: Stream;
   readonly #codec: Codec;
   readonly #origin: ErrorOrigin;
   /** Quota accounting of the call. Set only if the caller is an account. */
-  readonly #counted: AccountCall | undefined;
+  readonly #accountCall: AccountCall | undefined;
   call: ServedCall | undefined;
 
-  constructor(stream: Stream, codec: Codec, origin: ErrorOrigin, counted?: AccountCall) {
-    this.#counted = counted;
+  constructor(stream: Stream, codec: Codec, origin: ErrorOrigin, accountCall?: AccountCall) {
+    this.#accountCall = accountCall;
     this.#stream = stream;
     this.#codec = codec;
     this.#origin = origin;
@@ -53,7 +53,7 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   read(payload: PayloadView): unknown {
-    this.#counted?.check(payload, this.#codec);
+    this.#accountCall?.check(payload, this.#codec);
     return decodeData(this.#codec, payload);
   }
 
@@ -62,7 +62,7 @@ export class StreamPort implements AnswerPort, StreamSink {
    * value that came from outside.
    */
   encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
-    if (this.#counted === undefined || this.#codec.encodeInSlices === undefined) return undefined;
+    if (this.#accountCall === undefined || this.#codec.encodeInSlices === undefined) return undefined;
     return encodeLater(clock, this.#codec, value)?.then((data) => new Encoded(data));
   }
 
@@ -74,7 +74,7 @@ export class StreamPort implements AnswerPort, StreamSink {
   answer(value: unknown): void {
     const data = this.#lendOrEncode('the answer', value);
     if (data !== undefined) this.#stream.nextAndComplete(emptyBytes, data);
-    this.#counted?.end();
+    this.#accountCall?.end();
   }
 
   /**
@@ -102,13 +102,13 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   complete(): void {
-    this.#counted?.end();
+    this.#accountCall?.end();
     this.#stream.complete();
     this.#stream.cancel();
   }
 
   fail(error: ClusterError, ran: boolean): void {
-    this.#counted?.end();
+    this.#accountCall?.end();
     const { code, data } = writeError(error, ran, this.#origin);
     this.#stream.fail(code, data);
   }
@@ -121,7 +121,7 @@ export class StreamPort implements AnswerPort, StreamSink {
     try {
       const value = this.read(payload);
       if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
-      else this.#counted?.hold(value);
+      else this.#accountCall?.hold(value);
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));
     }
@@ -131,12 +131,14 @@ export class StreamPort implements AnswerPort, StreamSink {
     this.call?.receiveEnd();
   }
 
-  onFail(fault: StreamFault): void {
+  onFail(streamError: StreamFault): void {
     const why =
-      fault.kind === 'link'
-        ? new ClusterError('link-lost', `the link ended: ${fault.reason}`)
-        : new ClusterError('cancelled', 'the items of the caller failed', { cause: readError(fault, this.caller) });
-    this.#counted?.end();
+      streamError.kind === 'link'
+        ? new ClusterError('link-lost', `the link ended: ${streamError.reason}`)
+        : new ClusterError('cancelled', 'the items of the caller failed', {
+            cause: readError(streamError, this.caller),
+          });
+    this.#accountCall?.end();
     this.call?.cancel(why);
   }
 
@@ -145,7 +147,7 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   onCancel(): void {
-    this.#counted?.end();
+    this.#accountCall?.end();
     this.call?.cancel(new ClusterError('cancelled', 'the caller wants no answer any more'));
     // For a channel the caller's own items end too.
     this.#stream.cancel();

@@ -49,7 +49,7 @@ export class OwnPart {
     this.#bytes += value.length - (old === undefined ? -key.length : old.value.length);
     const hash = rowHash(key, value);
     this.#hash = (this.#hash ^ hash ^ (old?.hash ?? 0)) >>> 0;
-    this.#note(key);
+    this.#appendToLog(key);
     this.#rows.set(key, { value, revision: this.#revision, hash });
     return true;
   }
@@ -61,7 +61,7 @@ export class OwnPart {
     this.#rows.delete(key);
     this.#bytes -= key.length + old.value.length;
     this.#hash = (this.#hash ^ old.hash) >>> 0;
-    this.#note(key);
+    this.#appendToLog(key);
     return true;
   }
 
@@ -75,7 +75,7 @@ export class OwnPart {
     return this.#log[revision - this.#logBase - 1];
   }
 
-  #note(key: string): void {
+  #appendToLog(key: string): void {
     this.#revision += 1;
     this.#log.push(key);
     // The log may grow to twice its limit before half is removed, so that each entry is moved only once.
@@ -90,8 +90,8 @@ export class OwnPart {
     if (key.length * 3 > keyBytesMax) throw tooLarge('key characters', key.length, Math.floor(keyBytesMax / 3));
     if (value.length > valueBytesMax) throw tooLarge('value bytes', value.length, valueBytesMax);
     if (old === undefined && this.#rows.size >= rowsMax) throw tooLarge('rows', this.#rows.size + 1, rowsMax);
-    const grown = this.#bytes + value.length + key.length - (old === undefined ? 0 : old.value.length + key.length);
-    if (grown > partBytesMax) throw tooLarge('bytes of a part', grown, partBytesMax);
+    const newBytes = this.#bytes + value.length + key.length - (old === undefined ? 0 : old.value.length + key.length);
+    if (newBytes > partBytesMax) throw tooLarge('bytes of a part', newBytes, partBytesMax);
   }
 }
 

@@ -20,44 +20,44 @@ export class ReaderCursor {
   readonly #part: OwnPart;
   readonly #limits: TableLimits;
   /** The revision up to which changes have been sent. */
-  #sent: number;
-  #held = 0;
+  #sentRevision: number;
+  #ackedRevision = 0;
   #snapshot: Snapshot | undefined;
 
   constructor(table: string, part: OwnPart, limits: TableLimits) {
     this.#table = table;
     this.#part = part;
     this.#limits = limits;
-    this.#sent = part.revision;
+    this.#sentRevision = part.revision;
   }
 
   /** The revision that the reader has acknowledged. */
   get held(): number {
-    return this.#held;
+    return this.#ackedRevision;
   }
 
   get hasMore(): boolean {
-    return this.#snapshot !== undefined || this.#sent < this.#part.revision;
+    return this.#snapshot !== undefined || this.#sentRevision < this.#part.revision;
   }
 
   /** Handles the reader's request for all changes after `revision`. With `full`, a snapshot is sent in any case. */
   pull(revision: number, full: boolean): void {
     this.#snapshot = undefined;
-    this.#held = full ? 0 : Math.min(revision, this.#part.revision);
+    this.#ackedRevision = full ? 0 : Math.min(revision, this.#part.revision);
     if (full || !this.#part.canReplayFrom(revision)) this.#beginSnapshot();
-    else this.#sent = revision;
+    else this.#sentRevision = revision;
   }
 
   /** Records the reader's acknowledgement of a revision. Returns false if it is not new, or is ahead of the part. */
   acknowledge(revision: number): boolean {
-    if (revision <= this.#held || revision > this.#part.revision) return false;
-    this.#held = revision;
+    if (revision <= this.#ackedRevision || revision > this.#part.revision) return false;
+    this.#ackedRevision = revision;
     return true;
   }
 
   /** Writes the next chunk in the link's wire version. Only call it when `hasMore` is true. */
   write(writer: ByteWriter, version: number): void {
-    if (this.#snapshot === undefined && !this.#part.canReplayFrom(this.#sent)) this.#beginSnapshot();
+    if (this.#snapshot === undefined && !this.#part.canReplayFrom(this.#sentRevision)) this.#beginSnapshot();
     if (this.#snapshot === undefined) this.#writeChanges(writer, version);
     else this.#writeSnapshot(writer, version, this.#snapshot);
   }
@@ -69,11 +69,11 @@ export class ReaderCursor {
   #writeChanges(writer: ByteWriter, version: number): void {
     const through = this.#part.revision;
     writeHead(writer, version, tableMessages.changes, this.#table);
-    writer.varint(this.#sent);
+    writer.varint(this.#sentRevision);
     // The last revision precedes the rows in the message, so `#findEnd` must first work out how many rows fit.
     const end = this.#findEnd(through);
     writer.varint(end);
-    for (let revision = this.#sent + 1; revision <= end; revision += 1) {
+    for (let revision = this.#sentRevision + 1; revision <= end; revision += 1) {
       const key = this.#part.findKeyAt(revision);
       if (key === undefined) continue;
       const row = this.#part.rows.get(key);
@@ -86,13 +86,13 @@ export class ReaderCursor {
         writer.block(row.value);
       }
     }
-    this.#sent = end;
+    this.#sentRevision = end;
   }
 
   /** The last revision whose rows fit into the chunk; at least one revision is sent. */
   #findEnd(through: number): number {
     let bytes = 0;
-    for (let revision = this.#sent + 1; revision <= through; revision += 1) {
+    for (let revision = this.#sentRevision + 1; revision <= through; revision += 1) {
       const key = this.#part.findKeyAt(revision) ?? '';
       const row = this.#part.rows.get(key);
       // A row that has changed again is skipped. It still counts a few bytes, because its lookup takes time.
@@ -114,7 +114,7 @@ export class ReaderCursor {
       if (next.done === true) {
         writer.patchU16(lastAt, 1);
         this.#snapshot = undefined;
-        this.#sent = snapshot.base;
+        this.#sentRevision = snapshot.base;
         return;
       }
       const [key, row] = next.value;

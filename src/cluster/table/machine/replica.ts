@@ -14,7 +14,7 @@ export interface ReplicaListener {
 /** The result of applying a message. `gap` means that it was out of order, so the rows must be requested again. */
 export type ReplicaOutcome = 'applied' | 'gap' | 'malformed';
 
-interface Incoming {
+interface IncomingSnapshot {
   readonly base: number;
   nextIndex: number;
   /** Keys in this snapshot. Only needed if there were rows before; rows that are not in the snapshot are removed. */
@@ -30,9 +30,9 @@ export class Replica {
   #hash = 0;
   #bytes = 0;
   #dropped = 0;
-  #incoming: Incoming | undefined;
+  #incoming: IncomingSnapshot | undefined;
   /** The value of the last row that was set. */
-  #last: Uint8Array = emptyBytes;
+  #lastValue: Uint8Array = emptyBytes;
 
   constructor(node: NodeId, limits: TableLimits) {
     this.node = { name: node.name, epoch: node.epoch };
@@ -73,7 +73,7 @@ export class Replica {
       const op = reader.u8();
       const key = reader.text(this.#limits.keyBytesMax);
       const value = op === rowOps.set ? reader.block(this.#limits.valueBytesMax) : undefined;
-      if (isCut(reader) || (op !== rowOps.set && op !== rowOps.remove)) return 'malformed';
+      if (isTruncated(reader) || (op !== rowOps.set && op !== rowOps.remove)) return 'malformed';
       if (value === undefined) this.#remove(key, listener);
       else this.#set(key, value, listener);
     }
@@ -99,7 +99,7 @@ export class Replica {
     while (reader.remaining > 0) {
       const key = reader.text(this.#limits.keyBytesMax);
       const value = reader.block(this.#limits.valueBytesMax);
-      if (isCut(reader)) return 'malformed';
+      if (isTruncated(reader)) return 'malformed';
       incoming.seen?.add(key);
       if ((incoming.seen?.size ?? 0) > this.#limits.rowsMax) return 'malformed';
       this.#set(key, value, listener);
@@ -108,27 +108,27 @@ export class Replica {
     return 'applied';
   }
 
-  #finish(incoming: Incoming, listener: ReplicaListener): void {
+  #finish(incoming: IncomingSnapshot, listener: ReplicaListener): void {
     const seen = incoming.seen;
     if (seen !== undefined) for (const key of this.#rows.keys()) if (!seen.has(key)) this.#remove(key, listener);
     this.#incoming = undefined;
     this.#revision = incoming.base;
   }
 
-  #set(key: string, lent: Uint8Array, listener: ReplicaListener): void {
+  #set(key: string, borrowed: Uint8Array, listener: ReplicaListener): void {
     const old = this.#rows.get(key);
-    if (old !== undefined && sameBytes(old, lent)) return;
-    const grown = this.#bytes + lent.length + (old === undefined ? key.length : -old.length);
-    if ((old === undefined && this.#rows.size >= this.#limits.rowsMax) || grown > this.#limits.partBytesMax) {
+    if (old !== undefined && sameBytes(old, borrowed)) return;
+    const newBytes = this.#bytes + borrowed.length + (old === undefined ? key.length : -old.length);
+    if ((old === undefined && this.#rows.size >= this.#limits.rowsMax) || newBytes > this.#limits.partBytesMax) {
       this.#dropped += 1;
       return;
     }
     // Most rows have the same value. Sharing one array saves memory: an array of three bytes takes about 200.
-    const value = sameBytes(this.#last, lent) ? this.#last : lent.slice();
-    this.#last = value;
+    const value = sameBytes(this.#lastValue, borrowed) ? this.#lastValue : borrowed.slice();
+    this.#lastValue = value;
     if (old !== undefined) this.#hash ^= rowHash(key, old);
     this.#hash = (this.#hash ^ rowHash(key, value)) >>> 0;
-    this.#bytes = grown;
+    this.#bytes = newBytes;
     this.#rows.set(key, value);
     listener.set(this.node, key, value);
   }
@@ -147,6 +147,6 @@ export class Replica {
  * True if the reader ran out of valid input. This is a function, because TypeScript assumes that `reader.ok` does not
  * change between two reads.
  */
-function isCut(reader: ByteReader): boolean {
+function isTruncated(reader: ByteReader): boolean {
   return !reader.ok;
 }

@@ -42,7 +42,7 @@ export interface TablePeer extends NodeId {
 }
 
 /** A digest received by gossip. */
-export interface DigestFrom {
+export interface ReceivedDigest {
   readonly table: string;
   readonly node: NodeId;
   readonly digest: TableDigest;

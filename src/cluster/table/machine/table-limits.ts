@@ -39,4 +39,4 @@ export const tablesMax = 16;
 export const tableNameBytesMax = 32;
 
 /** Max nodes whose newest epoch is remembered, so that late messages cannot bring back the rows of a removed node. */
-export const floorsMax = 8192;
+export const epochFloorsMax = 8192;

@@ -5,11 +5,11 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError } from '../../../base/errors.js';
 import { isSameNode, type NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
-import type { DigestFrom, PumpCredit, TableCounts, TableEffects, TablePeer } from './table-effects.js';
+import type { ReceivedDigest, PumpCredit, TableCounts, TableEffects, TablePeer } from './table-effects.js';
 import { OwnPart } from './own-part.js';
 import { ReaderCursor } from './reader-cursor.js';
 import { Replica, type ReplicaListener, type ReplicaOutcome } from './replica.js';
-import { floorsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.js';
+import { epochFloorsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.js';
 import { readHead, tableMessages, writeHead } from './table-wire.js';
 
 /**
@@ -31,7 +31,7 @@ export class TableMachine {
   readonly #tables = new Map<string, Table>();
   readonly #links = new Map<number, LinkState>();
   /** The newest known epoch of each node, by name. */
-  readonly #floors = new BoundedMap<string, Floor>(floorsMax);
+  readonly #epochFloors = new BoundedMap<string, EpochFloor>(epochFloorsMax);
   readonly #writer = new ByteWriter(1024);
   readonly counts: TableCounts = { stale: 0, unknown: 0, gaps: 0, malformed: 0, repairs: 0, dropped: 0 };
 
@@ -46,9 +46,9 @@ export class TableMachine {
     if (this.#tables.size >= tablesMax) throw new ClusterError('too-large', `at most ${tablesMax} tables`);
     this.#tables.set(name, { part: new OwnPart(this.#limits), replicas: new Map() });
     for (const link of this.#links.values()) {
-      if (link.readable) this.#answer(link, name, 'pull', out);
+      if (link.readable) this.#queueResponse(link, name, 'pull', out);
       const early = link.early.get(name);
-      if (early !== undefined) this.#pulled(link, name, early, out);
+      if (early !== undefined) this.#handlePull(link, name, early, out);
     }
   }
 
@@ -107,7 +107,7 @@ export class TableMachine {
     const link = this.#links.get(id);
     if (link === undefined) return;
     link.readable = true;
-    for (const name of this.#tables.keys()) this.#answer(link, name, 'pull', out);
+    for (const name of this.#tables.keys()) this.#queueResponse(link, name, 'pull', out);
   }
 
   /** A link is down. The replicas of the peer's parts are retained while it is a member. */
@@ -124,25 +124,25 @@ export class TableMachine {
 
   /** A member has joined, perhaps again. Replicas of its older epochs are dropped. */
   memberSeen(node: NodeId, out: TableEffects): void {
-    const floor = this.#floors.get(node.name);
-    if (floor?.epoch === node.epoch) this.#floors.set(node.name, { epoch: node.epoch, removed: false });
+    const floor = this.#epochFloors.get(node.name);
+    if (floor?.epoch === node.epoch) this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
     else this.#raiseFloor(node, out);
     const link = this.#findLinkOf(node);
     if (link?.readable !== true) return;
     for (const name of this.#tables.keys()) {
-      if (this.findReplica(name, node) === undefined) this.#answer(link, name, 'pull', out);
+      if (this.findReplica(name, node) === undefined) this.#queueResponse(link, name, 'pull', out);
     }
   }
 
   /** A member left or failed, so its replicas are dropped. Ignored if a newer epoch of the node is known. */
   memberGone(node: NodeId, out: TableEffects): void {
-    if ((this.#floors.get(node.name)?.epoch ?? 0) > node.epoch) return;
-    this.#floors.set(node.name, { epoch: node.epoch, removed: true });
+    if ((this.#epochFloors.get(node.name)?.epoch ?? 0) > node.epoch) return;
+    this.#epochFloors.set(node.name, { epoch: node.epoch, removed: true });
     for (const name of this.#tables.keys()) this.#drop(name, node, out);
   }
 
   /** Handles a gossiped digest of another node's part, and requests rows if the local replica lags or differs. */
-  receiveDigest(from: DigestFrom, now: MonotonicMs, out: TableEffects): void {
+  receiveDigest(from: ReceivedDigest, now: MonotonicMs, out: TableEffects): void {
     const link = this.#findLinkOf(from.node);
     if (link?.readable !== true || this.#isStale(from.node)) return;
     const replica = this.findReplica(from.table, from.node);
@@ -152,7 +152,7 @@ export class TableMachine {
       link.lags.delete(from.table);
       if (own.hash === from.digest.hash || (replica?.dropped ?? 0) > 0) return;
       this.counts.repairs += 1;
-      this.#answer(link, from.table, 'full', out);
+      this.#queueResponse(link, from.table, 'full', out);
       return;
     }
     const lag = link.lags.get(from.table);
@@ -161,7 +161,7 @@ export class TableMachine {
     } else if (now - lag.since >= this.#limits.patienceMs) {
       this.counts.repairs += 1;
       link.lags.delete(from.table);
-      this.#answer(link, from.table, 'pull', out);
+      this.#queueResponse(link, from.table, 'pull', out);
     }
   }
 
@@ -169,7 +169,7 @@ export class TableMachine {
   pump(id: number, credit: PumpCredit, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
-    this.#pumpAnswers(link, credit.answers, out);
+    this.#pumpResponses(link, credit.answers, out);
     let chunks = Math.min(credit.rows, this.#limits.chunksPerTurnMax);
     for (const cursor of link.cursors.values()) {
       while (chunks > 0 && cursor.hasMore) {
@@ -186,7 +186,7 @@ export class TableMachine {
     const link = this.#links.get(id);
     if (link === undefined) return;
     const head = readHead(reader, link.node.wireVersion);
-    if (head === undefined) return this.#broken(link, out);
+    if (head === undefined) return this.#reportMalformed(link, out);
     const table = this.#tables.get(head.table);
     const known = head.kind === tableMessages.changes || head.kind === tableMessages.snapshot;
     if (table === undefined || !known) {
@@ -199,13 +199,13 @@ export class TableMachine {
     }
     const replica = this.#ensureReplica(table, link.node);
     const before = replica.dropped;
-    const listener = changeTeller(head.table, out);
+    const listener = createReplicaListener(head.table, out);
     const outcome =
       head.kind === tableMessages.changes
         ? replica.applyChanges(reader, listener)
         : replica.applySnapshot(reader, listener);
     this.counts.dropped += Math.max(0, replica.dropped - before);
-    this.#settle(link, head.table, outcome, out);
+    this.#handleOutcome(link, head.table, outcome, out);
   }
 
   /**
@@ -217,9 +217,9 @@ export class TableMachine {
     if (link === undefined) return;
     const head = readHead(reader, link.node.wireVersion);
     const revision = reader.varint();
-    if (head === undefined || !reader.ok) return this.#broken(link, out);
+    if (head === undefined || !reader.ok) return this.#reportMalformed(link, out);
     if (head.kind === tableMessages.pull) {
-      this.#pulled(link, head.table, { revision, full: reader.u8() === 1 }, out);
+      this.#handlePull(link, head.table, { revision, full: reader.u8() === 1 }, out);
     } else if (head.kind === tableMessages.held) {
       if (link.cursors.get(head.table)?.acknowledge(revision) === true) out.heldMoved();
     } else {
@@ -227,7 +227,7 @@ export class TableMachine {
     }
   }
 
-  #pulled(link: LinkState, name: string, pull: Pull, out: TableEffects): void {
+  #handlePull(link: LinkState, name: string, pull: Pull, out: TableEffects): void {
     const table = this.#tables.get(name);
     if (table === undefined) {
       if (link.early.size < tablesMax) link.early.set(name, pull);
@@ -240,11 +240,11 @@ export class TableMachine {
     out.wake();
   }
 
-  #settle(link: LinkState, name: string, outcome: ReplicaOutcome, out: TableEffects): void {
+  #handleOutcome(link: LinkState, name: string, outcome: ReplicaOutcome, out: TableEffects): void {
     switch (outcome) {
       case 'applied':
         link.gapAt.delete(name);
-        this.#answer(link, name, 'held', out);
+        this.#queueResponse(link, name, 'held', out);
         return;
       case 'gap': {
         // Messages that were already in flight are out of order too, so pull only once for each revision.
@@ -252,30 +252,36 @@ export class TableMachine {
         this.counts.gaps += 1;
         if (link.gapAt.get(name) === revision) return;
         link.gapAt.set(name, revision);
-        this.#answer(link, name, 'pull', out);
+        this.#queueResponse(link, name, 'pull', out);
         return;
       }
       case 'malformed':
-        this.#broken(link, out);
+        this.#reportMalformed(link, out);
     }
   }
 
   /** Queues a response. At most one is pending for each table: `full` replaces `pull`, which replaces `held`. */
-  #answer(link: LinkState, name: string, answer: Answer, out: TableEffects): void {
+  #queueResponse(link: LinkState, name: string, response: ReaderResponse, out: TableEffects): void {
     const waiting = link.answers.get(name);
-    if (waiting === undefined || answerRank[answer] > answerRank[waiting]) link.answers.set(name, answer);
+    if (waiting === undefined || responsePriority[response] > responsePriority[waiting])
+      link.answers.set(name, response);
     out.wake();
   }
 
-  #pumpAnswers(link: LinkState, credit: number, out: TableEffects): void {
+  #pumpResponses(link: LinkState, credit: number, out: TableEffects): void {
     let left = credit;
-    for (const [name, answer] of link.answers) {
+    for (const [name, response] of link.answers) {
       if (left <= 0) return;
       left -= 1;
       link.answers.delete(name);
-      writeHead(this.#writer, link.node.wireVersion, answer === 'held' ? tableMessages.held : tableMessages.pull, name);
+      writeHead(
+        this.#writer,
+        link.node.wireVersion,
+        response === 'held' ? tableMessages.held : tableMessages.pull,
+        name,
+      );
       this.#writer.varint(this.findReplica(name, link.node)?.revision ?? 0);
-      if (answer !== 'held') this.#writer.u8(answer === 'full' ? 1 : 0);
+      if (response !== 'held') this.#writer.u8(response === 'full' ? 1 : 0);
       out.sendResponse(link.id, this.#writer.take());
     }
   }
@@ -289,20 +295,20 @@ export class TableMachine {
     return replica;
   }
 
-  #broken(link: LinkState, out: TableEffects): void {
+  #reportMalformed(link: LinkState, out: TableEffects): void {
     this.counts.malformed += 1;
     out.broken(link.id);
   }
 
   #isStale(node: NodeId): boolean {
-    const floor = this.#floors.get(node.name);
+    const floor = this.#epochFloors.get(node.name);
     if (floor === undefined || node.epoch > floor.epoch) return false;
     return node.epoch < floor.epoch || floor.removed;
   }
 
   #raiseFloor(node: NodeId, out: TableEffects): void {
-    if (node.epoch <= (this.#floors.get(node.name)?.epoch ?? 0)) return;
-    this.#floors.set(node.name, { epoch: node.epoch, removed: false });
+    if (node.epoch <= (this.#epochFloors.get(node.name)?.epoch ?? 0)) return;
+    this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
     for (const [name, table] of this.#tables) {
       const replica = table.replicas.get(node.name);
       if (replica !== undefined && replica.node.epoch < node.epoch) this.#drop(name, replica.node, out);
@@ -329,9 +335,9 @@ export class TableMachine {
 }
 
 /** A reader's response: acknowledge the revision (`held`), request changes (`pull`), or request a snapshot (`full`). */
-type Answer = 'held' | 'pull' | 'full';
+type ReaderResponse = 'held' | 'pull' | 'full';
 
-const answerRank: Readonly<Record<Answer, number>> = { held: 0, pull: 1, full: 2 };
+const responsePriority: Readonly<Record<ReaderResponse, number>> = { held: 0, pull: 1, full: 2 };
 
 interface Pull {
   readonly revision: number;
@@ -339,7 +345,7 @@ interface Pull {
 }
 
 /** The newest known epoch of a name, and whether the membership removed it. Parts of older epochs are refused. */
-interface Floor {
+interface EpochFloor {
   readonly epoch: number;
   readonly removed: boolean;
 }
@@ -355,7 +361,7 @@ interface LinkState {
   /** The peer's position in this node's part of each table that it has pulled. */
   readonly cursors: Map<string, ReaderCursor>;
   /** The response that is waiting for credit, by table. */
-  readonly answers: Map<string, Answer>;
+  readonly answers: Map<string, ReaderResponse>;
   /** Pull requests for tables that are not open on this node yet. */
   readonly early: Map<string, Pull>;
   /** For each table, the revision from which this node has already pulled again after a gap. */
@@ -366,7 +372,7 @@ interface LinkState {
   readonly lags: Map<string, { readonly revision: number; readonly since: MonotonicMs }>;
 }
 
-function changeTeller(table: string, out: TableEffects): ReplicaListener {
+function createReplicaListener(table: string, out: TableEffects): ReplicaListener {
   return {
     set: (node, key, value) => out.changed(table, { kind: 'set', node, key, value }),
     removed: (node, key) => out.changed(table, { kind: 'removed', node, key }),

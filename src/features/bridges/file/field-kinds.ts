@@ -5,7 +5,7 @@
 import { must } from '../../../base/assert.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { isRecord } from '../../../config/faults.js';
-import type { Field, Reading, ReadOptions } from '../../../config/field.js';
+import type { Field, ReadContext, ReadOptions } from '../../../config/field.js';
 import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
 import { findFileName } from '../../../config/read-leaf.js';
 import { type LateSecret, resolveSecret } from '../../../config/secret-text.js';
@@ -38,7 +38,7 @@ export interface GroupTools {
 /** Passes `GroupTools` to the field converters below, keyed by the options object of the current `read` call. */
 export const toolsByOptions = new WeakMap<ReadOptions, GroupTools>();
 
-function toolsOf({ options }: Reading): GroupTools {
+function toolsOf({ options }: ReadContext): GroupTools {
   return must(toolsByOptions.get(options), 'the tools of a bridge file');
 }
 
@@ -85,7 +85,7 @@ export const topicTemplate = converted(anyText, (given, reading) => toolsOf(read
  * Returns a function that resolves the secret. Throws immediately if the bridge may not read one of its variables or
  * files.
  */
-function toReader(parts: LateSecret, reading: Reading): ReadText {
+function toReader(parts: LateSecret, reading: ReadContext): ReadText {
   const { secrets } = toolsOf(reading);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
   // For backward compatibility, `{ env: NAME }` accepts an empty variable.

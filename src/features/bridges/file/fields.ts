@@ -5,7 +5,7 @@ import { toJson } from '../../../base/plain-json.js';
 import { isRecord, pathToText } from '../../../config/faults.js';
 import {
   type Field,
-  type FieldFault,
+  type FieldError,
   type FieldPath,
   type Group,
   type ReadOptions,
@@ -223,7 +223,7 @@ export class Fields implements BridgeSettings {
    * Builds the `invalid-options` error. Paths are made relative to the root of the file, so that the YAML reader can
    * locate them.
    */
-  #refuse(message: string, faults: readonly FieldFault[]): ClusterError {
+  #refuse(message: string, faults: readonly FieldError[]): ClusterError {
     const details = faults.map(({ path, ...rest }) => ({ ...rest, path: [...this.#path, ...path] }));
     return new ClusterError('invalid-options', message, { details });
   }

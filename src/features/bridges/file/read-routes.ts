@@ -2,7 +2,7 @@ import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-with
 import { bytesToText } from '../../../base/text.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
-import { isText } from '../../../io/mqtt/machine/read-fields.js';
+import { isUtf8 } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
@@ -116,7 +116,7 @@ function decodeAny(bytes: Uint8Array): unknown {
   } catch (error) {
     // JSON that is too large to parse must not fall back to a string.
     if (error instanceof ClusterError) throw error;
-    return isText(bytes) ? bytesToText(bytes) : bytes;
+    return isUtf8(bytes) ? bytesToText(bytes) : bytes;
   }
 }
 

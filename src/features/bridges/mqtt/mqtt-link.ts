@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { Pending } from '../../../base/pending.js';
-import { type ClientLogin, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
+import { type ClientLogin, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import { MqttInbox } from './mqtt-inbox.js';
@@ -160,7 +160,7 @@ export class MqttLink implements BridgeLink {
         const index = codes.findIndex((code) => code >= 0x80);
         const refused = this.#asked.get(packetId)?.[index];
         if (refused !== undefined) {
-          this.#fail(new ClusterError('rejected', `subscription ${refused}: ${serverCodeToText(codes[index] ?? 0)}`));
+          this.#fail(new ClusterError('rejected', `subscription ${refused}: ${describeServerCode(codes[index] ?? 0)}`));
         }
       },
       failed: (kind, reason) => {

@@ -2,7 +2,7 @@ import { Pending } from '../../../base/pending.js';
 import { utf8Length } from '../../../base/text.js';
 import { idHeader } from '../machine/marks.js';
 import type { ClientMachine } from '../../../io/mqtt/machine/client/client-machine.js';
-import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
+import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
 import { headersToProperties } from '../../broker/api/event-message.js';
 import type { Properties } from '../../../io/mqtt/machine/packets.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -107,7 +107,7 @@ export class MqttOutbox {
   }
 
   onAcknowledgement(ticket: Ticket, code: number): void {
-    if (code >= 0x80) this.#refuse(ticket, verdicts.get(code) ?? delayed, serverCodeToText(code));
+    if (code >= 0x80) this.#refuse(ticket, verdicts.get(code) ?? delayed, describeServerCode(code));
     else {
       this.#history.passes += 1;
       this.#confirm(ticket);

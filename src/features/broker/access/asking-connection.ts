@@ -2,7 +2,7 @@ import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
 import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
 import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
-import { findTopicFault, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import { findTopicError, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { AskedRights, FilterWish } from './asked-rights.js';
 import type { MessageThrottle } from './message-throttle.js';
@@ -275,7 +275,7 @@ export class AskingConnection implements PacketConnection {
     }
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);
-    if (typeof resolved === 'string' || findTopicFault(resolved.topic) !== undefined) return undefined;
+    if (typeof resolved === 'string' || findTopicError(resolved.topic) !== undefined) return undefined;
     return asked.preparePublish({
       topic: this.#deps.toRealTopic(resolved.topic),
       qos: packet.qos,

@@ -1,7 +1,7 @@
 import { findAddress } from '../../../base/address.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { LimitedLog } from '../../../base/limited-log.js';
-import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
 import type { AuthorizerOptions } from './access-options.js';
 import type { Authorizer, Ruling } from './asked-rights.js';
@@ -47,7 +47,7 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
  * Parses a response, and throws for a failure. EMQX treats a failure as `ignore`, but then an outage would allow what
  * the service denies.
  */
-function readRuling({ status, text }: HttpAnswer): Ruling {
+function readRuling({ status, text }: HttpResponse): Ruling {
   if (status === 204) return 'allow';
   if (status === 401 || status === 403) return 'deny';
   const result = status === 200 ? readField(JSON.parse(text), 'result') : undefined;

@@ -3,8 +3,8 @@ import type { LimitedLog } from '../../../base/limited-log.js';
 import { Pending } from '../../../base/pending.js';
 import type { Random } from '../../../base/random.js';
 import { Ticker } from '../../../base/time/ticker.js';
-import { doubtMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
-import type { Concerns } from '../../../host/concerns.js';
+import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -53,7 +53,7 @@ export interface BrokerClusterDeps {
   readonly reports: ClientReports;
   readonly placement: Placement;
   readonly links: BrokerLinks;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly otherNodes: OtherNodes;
 }
 
@@ -284,7 +284,7 @@ export class BrokerCluster {
       isStoreFull: (slot) => this.#slots.role.findRoomFault?.(slot) !== undefined,
       isStrict: () => this.#slots.role.isStrict,
       isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
-      doubtMs: (sinceMs) => doubtMs(this.#deps.clock, sinceMs),
+      doubtMs: (sinceMs) => uncertaintyMs(this.#deps.clock, sinceMs),
       dueNowMs: () => dueNowMs(this.#deps.clock),
       majorityMs: () => majorityMs(this.#deps.clock),
       isBroker: (node) => this.peers.isBroker(node),

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import type { Concern, Concerns } from '../../../host/concerns.js';
+import type { Concern, NodeHealth } from '../../../host/concerns.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
 import { type Absence, gapMsMax, mergedMs, type SlotGaps, unmet } from '../machine/slot/slot-gaps.js';
 import type { ResolvedBrokerLimits } from '../options.js';
@@ -14,7 +14,7 @@ export interface MissingNodesDeps {
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   readonly keeping: SessionKeeping;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
 }

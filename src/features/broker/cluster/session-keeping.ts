@@ -1,4 +1,4 @@
-import type { Copies } from '../../../host/copies.js';
+import type { ReplicationFactor } from '../../../host/copies.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 
 /** How the cluster replicates sessions and retained messages. */
@@ -17,7 +17,7 @@ export interface SessionKeeping {
  */
 export function toSessionKeeping(
   { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
-  nodeCopies: Copies | undefined,
+  nodeCopies: ReplicationFactor | undefined,
 ): SessionKeeping {
   const copies = sessionCopies ?? nodeCopies ?? 2;
   return { copies, strict: nodeCopies !== undefined && copies > 1 };

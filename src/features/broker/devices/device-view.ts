@@ -22,7 +22,7 @@ import { isAnswerFilter } from '../../devices/api/answer-filter.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
-import { copierIdStart, isSystemMqttTopic } from '../../../cluster/access/system-names.js';
+import { copierIdPrefix, isSystemMqttTopic } from '../../../cluster/access/system-names.js';
 import type { TopicOwners } from '../../../cluster/access/topic-owners.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
@@ -324,7 +324,7 @@ export class DeviceView implements DeviceClient {
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
     // The retain flag alone does not identify a copied message: devices set it on live messages, and bridges forward
     // it.
-    const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdStart);
+    const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdPrefix);
     const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;

@@ -1,11 +1,11 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import type { ConnectionHandlers, InnerConnection } from '../../../io/transport/connections.js';
 import type { MqttVersion } from './mqtt-packets.js';
-import { type FrameAnswer, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
+import { type FrameAction, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
 import { atGridBefore } from '../../../base/time/grid.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
-import type { Stranger } from '../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../io/transport/stranger-limit.js';
 import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 
 /** Handles what a channel receives. */
@@ -16,12 +16,12 @@ export interface ChannelOwner {
    */
   isGreeting?(byte: number): boolean;
   /** Receives the bytes of each packet. They are valid only during the call. */
-  onFrame(bytes: Uint8Array): FrameAnswer;
+  onFrame(bytes: Uint8Array): FrameAction;
   /**
    * Receives the start of a packet that exceeds the size limit, after the rest has been skipped. Such a packet is an
    * error if this method is missing, and for MQTT 5 clients, which know the limit.
    */
-  onLarge?(start: Uint8Array): FrameAnswer;
+  onLarge?(start: Uint8Array): FrameAction;
   /** Called if the bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
   onGarbage(fault: 'malformed' | 'too-large'): void;
   /** Called when all buffered bytes have been sent. */
@@ -74,13 +74,13 @@ const backlogMs = 30_000;
 export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
-  readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
+  readonly #take = (packet: Uint8Array): FrameAction => this.#onFrame(packet);
   readonly #timeSlice: WriteTimeSlice;
   readonly #writeNow = (): void => this.#write();
   readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   /** The connection's entry in the limit for unauthenticated connections. Released by `handOver` or on close. */
-  #stranger: Stranger | undefined;
+  #stranger: UnauthenticatedConnection | undefined;
   /**
    * Packets for the next write. The array is allocated for each write, because a long-lived one would be promoted to
    * V8's old generation together with its packets.
@@ -116,7 +116,7 @@ export class MqttChannel implements ConnectionHandlers {
    * `stranger` is the entry in the limit for unauthenticated connections. It is not part of `deps`, so that `handOver`
    * can free its memory too.
    */
-  constructor(deps: ChannelDeps, packetBytesMax: number, stranger?: Stranger) {
+  constructor(deps: ChannelDeps, packetBytesMax: number, stranger?: UnauthenticatedConnection) {
     this.#deps = deps;
     this.#stranger = stranger;
     this.#framer = new PacketFramer(packetBytesMax);
@@ -246,7 +246,7 @@ export class MqttChannel implements ConnectionHandlers {
   #dropPackets(): Uint8Array | undefined {
     if (!this.hasBacklog) return undefined;
     let disconnect: Uint8Array | undefined;
-    const drop = (packet: Uint8Array): FrameAnswer => {
+    const drop = (packet: Uint8Array): FrameAction => {
       if ((packet[0] ?? 0) >> 4 === 3) this.#owner?.onDropped?.();
       if (packet[0] === 0xe0) disconnect ??= packet;
       return 'more';
@@ -257,7 +257,7 @@ export class MqttChannel implements ConnectionHandlers {
     return disconnect;
   }
 
-  #cutBacklog(take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
+  #cutBacklog(take: (packet: Uint8Array) => FrameAction): FrameOutcome {
     const bytes = this.#unread;
     this.#unread = undefined;
     return bytes === undefined ? this.#framer.proceed(take) : this.#framer.push(bytes, take);
@@ -293,7 +293,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (!this.closed) this.#settle(this.#cutBacklog(this.#take));
   }
 
-  #onFrame(bytes: Uint8Array): FrameAnswer {
+  #onFrame(bytes: Uint8Array): FrameAction {
     const answer = this.#owner?.onFrame(bytes) ?? 'stop';
     if (this.closed) return 'stop';
     if (answer !== 'more' || !this.#timeSlice.mustWait(this.#readingAt)) return answer;

@@ -24,7 +24,7 @@ import { MqttIncoming } from './mqtt-incoming.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
 import { isTopicFilter } from './mqtt-packets.js';
 import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { SubscribePacket, UnsubscribePacket } from '../../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
@@ -125,7 +125,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
   }
 
-  onPacket(bytes: Uint8Array): FrameAnswer {
+  onPacket(bytes: Uint8Array): FrameAction {
     const packet = readPacket(bytes, this.#deps.terms.level, true);
     if (typeof packet === 'string') this.#violate(packet);
     else if (packet.kind === 'publish') return this.#incoming.onPublish(packet);
@@ -140,7 +140,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     return 'more';
   }
 
-  onLarge(start: Uint8Array): FrameAnswer {
+  onLarge(start: Uint8Array): FrameAction {
     return this.#incoming.onLarge(start);
   }
 

@@ -3,7 +3,7 @@ import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import { bytesToPayload, judgeTopic, propertiesToHeaders } from './mqtt-packets.js';
 import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
-import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
 import { PacketIdSet } from './packet-id-set.js';
 import type { MqttLevel, PublishPacket } from '../../../io/mqtt/machine/packets.js';
 import { readPublishStart } from '../../../io/mqtt/machine/read-packet.js';
@@ -48,7 +48,7 @@ export class MqttIncoming {
     this.#deps = deps;
   }
 
-  onPublish(packet: PublishPacket): FrameAnswer {
+  onPublish(packet: PublishPacket): FrameAction {
     const { topic, qos, packetId } = packet;
     const verdict = judgeTopic(topic);
     const violation = verdict === 'violation' ? 'topic-invalid' : this.#findViolation(packet);
@@ -75,7 +75,7 @@ export class MqttIncoming {
   }
 
   /** Handles a packet that was skipped because it exceeds the size limit. `start` holds its first bytes. */
-  onLarge(start: Uint8Array): FrameAnswer {
+  onLarge(start: Uint8Array): FrameAction {
     const publish = readPublishStart(start, true);
     if (publish === undefined) {
       this.#deps.violate('too-large');
@@ -88,7 +88,7 @@ export class MqttIncoming {
     return this.#answer(packetId, qos, 'payload-invalid');
   }
 
-  #deliver(packet: PublishPacket): FrameAnswer {
+  #deliver(packet: PublishPacket): FrameAction {
     const { counters, deliver, onIgnored } = this.#deps;
     const { topic, qos, packetId } = packet;
     if (packet.retain) {
@@ -105,12 +105,12 @@ export class MqttIncoming {
     return this.#wait(waiting);
   }
 
-  #answer(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAnswer {
+  #answer(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAction {
     const isNext = qos === 0 || this.#waiting.length === 0;
     return isNext ? this.#acknowledge(packetId, qos, outcome) : this.#wait({ packetId, qos, outcome });
   }
 
-  #wait(waiting: Waiting): FrameAnswer {
+  #wait(waiting: Waiting): FrameAction {
     const { version, inFlightMax } = this.#deps;
     this.#waiting.push(waiting);
     // MQTT 3.1.1 has no Receive Maximum, so reading pauses instead.
@@ -143,7 +143,7 @@ export class MqttIncoming {
     this.#deps.connection.proceed();
   }
 
-  #acknowledge(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAnswer {
+  #acknowledge(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAction {
     const { counters, connection, version } = this.#deps;
     if (outcome !== 'taken' && outcome !== 'no-subscribers') counters.messagesRefused += 1;
     if (qos === 0 || connection.closed) return 'more';

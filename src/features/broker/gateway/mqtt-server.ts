@@ -11,7 +11,7 @@ import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './m
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
 import { PacketPort, type PortOwner } from './packet-port.js';
 import type { Metrics } from '../../../io/metrics/api.js';
-import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/stranger-limit.js';
 
 export interface MqttDeps {
   readonly connections: Pick<Connections, 'listen'>;
@@ -35,9 +35,9 @@ export class MqttServer {
   readonly #channels = new Set<MqttChannel>();
   readonly #queue: ConnectQueue;
   /** Limits the number and memory of the connections that are not admitted yet. */
-  readonly #strangers: StrangerLimit;
+  readonly #strangers: UnauthenticatedLimit;
   /** The entries in `#strangers` of the connections that have no channel yet. */
-  readonly #places = new WeakMap<Connection, Stranger>();
+  readonly #places = new WeakMap<Connection, UnauthenticatedConnection>();
   /** Number of connections in their CONNECT phase. Further ones wait in `#queue`. */
   #connecting = 0;
   #server: ConnectionServer | undefined;
@@ -56,7 +56,7 @@ export class MqttServer {
     });
     const { connectingMax, connectBytesMax } = this.#options;
     const limits = { connectionsMax: connectingMax * (1 + queueFactor), extraBytesMax: 2 * connectBytesMax };
-    this.#strangers = new StrangerLimit(deps, { port: 'mqtt', ...limits });
+    this.#strangers = new UnauthenticatedLimit(deps, { port: 'mqtt', ...limits });
   }
 
   get local(): Address {

@@ -4,7 +4,7 @@ import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
-import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
+import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /** Handles the connections of a listener. Every `PacketOwner` satisfies this interface. */
@@ -139,13 +139,13 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return byte === connectHead;
   }
 
-  onFrame(bytes: Uint8Array): FrameAnswer {
+  onFrame(bytes: Uint8Array): FrameAction {
     if (this.#handlers !== undefined) return this.#handlers.onPacket(bytes);
     this.#handlers = this.#deps.owner.onConnect(bytes, this) ?? this.#handlers;
     return this.#mayProceed ? 'more' : 'wait';
   }
 
-  onLarge(start: Uint8Array): FrameAnswer {
+  onLarge(start: Uint8Array): FrameAction {
     return this.#handlers?.onLarge?.(start) ?? 'stop';
   }
 

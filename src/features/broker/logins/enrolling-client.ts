@@ -1,4 +1,4 @@
-import { Principal, type PrincipalFacts } from '../../../cluster/access/principal.js';
+import { Principal, type PrincipalInfo } from '../../../cluster/access/principal.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import { type Admitted, keepPass } from '../access/admitted.js';
@@ -19,7 +19,7 @@ export function enrolTopicsOf(user: string): EnrolTopics {
  * id or the stored messages of another client.
  */
 export function admitEnrolling(
-  facts: Omit<PrincipalFacts, 'grants'>,
+  facts: Omit<PrincipalInfo, 'grants'>,
   { ask, answer }: EnrolTopics,
   pass: LoginPass,
 ): Admitted {

@@ -5,7 +5,7 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { bytesToText } from '../../../base/text.js';
 import type { HttpLogin } from './login-options.js';
-import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /**
@@ -41,7 +41,7 @@ export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promis
 /** Resends are enabled, because a login request is safe to repeat. */
 const client = new HttpClient({ answerBytesMax: 262_144, resends: true });
 
-function readAnswer({ status, text }: HttpAnswer): unknown {
+function readAnswer({ status, text }: HttpResponse): unknown {
   if (status === 204) return { result: 'allow' };
   if (status === 401 || status === 403) return { result: 'deny' };
   if (status !== 200) throw fault(`the status ${status}`);

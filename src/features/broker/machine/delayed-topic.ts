@@ -1,4 +1,4 @@
-import { findTopicFault } from '../../../io/mqtt/machine/topic-filter.js';
+import { findTopicError } from '../../../io/mqtt/machine/topic-filter.js';
 
 /** A parsed `$delayed/{time}/{topic}`. */
 export interface DelayedTopic {
@@ -17,7 +17,7 @@ export function isDelayedTopic(topic: string): boolean {
  */
 export function findDelayedTopic(whole: string, wallMs: number): DelayedTopic | undefined {
   const [, time, topic = ''] = /^\$delayed\/(\d{1,12})\/(.+)$/s.exec(whole) ?? [];
-  if (time === undefined || isDelayedTopic(topic) || findTopicFault(topic) !== undefined) return undefined;
+  if (time === undefined || isDelayedTopic(topic) || findTopicError(topic) !== undefined) return undefined;
   const timeMs = Number(time) * 1000;
   const delayMs = timeMs <= delayMsMax ? timeMs : Math.ceil(timeMs - wallMs);
   return Math.abs(delayMs) <= delayMsMax ? { topic, delayMs: Math.max(0, delayMs) } : undefined;

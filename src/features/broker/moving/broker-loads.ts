@@ -1,5 +1,5 @@
 import type { HostNode } from '../../../host/host-node.js';
-import { askEach, nodesOf } from '../../../host/operations/ask-nodes.js';
+import { callEachNode, nodesOf } from '../../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../../host/operations/wire.js';
 import type { BrokerLoad } from '../admin-rows.js';
 import type { Pressure } from '../machine/move-pace.js';
@@ -23,7 +23,7 @@ export interface BrokerLoads {
 /** Queries the load of all brokers, including the local one. Never rejects. */
 export async function readLoads({ rpc, parts: { clock } }: HostNode, timeoutMs = 1000): Promise<BrokerLoads> {
   const askedMs = clock.now();
-  const { answers, missing } = await askEach(rpc, load, undefined, { timeoutMs });
+  const { answers, missing } = await callEachNode(rpc, load, undefined, { timeoutMs });
   const leaving = new Set(answers.flatMap(({ node, answer }) => (answer.isLeaving ? [node] : [])));
   const nodes = nodesOf(rpc, load.service).filter((node) => !leaving.has(node));
   const loads = new Map(answers.filter(({ node }) => nodes.includes(node)).map(({ node, answer }) => [node, answer]));

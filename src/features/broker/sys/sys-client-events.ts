@@ -1,4 +1,4 @@
-import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
 import type { BusApi, BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { Clock } from '../../../base/clock.js';
 import { readField } from '../../../base/errors.js';
@@ -62,7 +62,8 @@ export class SysClientEvents {
   }
 
   #onEvent(event: BusEvent): void {
-    if (!isOfOtherCluster(event)) this.#deps.publishHere(this.#toMessage(event.topic.endsWith('/online'), event.value));
+    if (!isFromOtherCluster(event))
+      this.#deps.publishHere(this.#toMessage(event.topic.endsWith('/online'), event.value));
   }
 
   #toMessage(isOnline: boolean, value: unknown): Message {

@@ -7,7 +7,7 @@ import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { importCode } from '../../../state/resources/api/resource-code.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { assert } from '../../../base/assert.js';
-import { findSpelling, readSpelt } from '../../../config/similar-names.js';
+import { findSpelling, readAnySpelling } from '../../../config/similar-names.js';
 
 /** The part of a node's option `resources` that applies to listener documents. */
 export interface ListenerResources {
@@ -39,7 +39,7 @@ export async function protocolOfDocument(
  */
 export async function readWithoutCode(document: ResourceDocument): Promise<Record<string, unknown>> {
   const { protocol } = document.texts;
-  const authenticate = readSpelt(document.texts, 'authenticate');
+  const authenticate = readAnySpelling(document.texts, 'authenticate');
   const isModule = typeof protocol === 'string' && isModuleName(protocol) && document.files.has(protocol);
   return {
     protocol: isModule ? undefined : await protocolOfDocument(document, new NodeClock(), undefined),

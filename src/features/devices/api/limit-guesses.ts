@@ -1,4 +1,4 @@
-import type { GuessLimit, LoginTry } from '../../../cluster/access/guess-limit.js';
+import type { GuessLimit, LoginAttempt } from '../../../cluster/access/guess-limit.js';
 import { readField } from '../../../base/errors.js';
 import type { Authenticate, ConnectAttempt } from './device.js';
 
@@ -17,8 +17,8 @@ export interface Held {
  */
 export function guardLogin<Answer>(
   guesses: GuessLimit,
-  way: LoginTry['way'],
-  attempt: ConnectAttempt & Pick<LoginTry, 'hidesAccount' | 'isClientName'>,
+  way: LoginAttempt['way'],
+  attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'isClientName'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
   // By default failures are also counted per client id, because a login may look up the secret by client id and accept
@@ -34,7 +34,7 @@ export function guardLogin<Answer>(
 }
 
 /** Wraps an authentication hook, so that clients that send a password are subject to the limit on wrong secrets. */
-export function limitGuesses(guesses: GuessLimit, way: LoginTry['way'], authenticate: Authenticate): Authenticate {
+export function limitGuesses(guesses: GuessLimit, way: LoginAttempt['way'], authenticate: Authenticate): Authenticate {
   return (attempt) =>
     attempt.password === undefined
       ? authenticate(attempt)

@@ -1,7 +1,7 @@
 import { parseYaml } from '../../../config/yaml.js';
 import { readField } from '../../../base/errors.js';
 import { finishNow } from '../../../base/time/slices.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import type { ResourceInfo } from '../../../state/resources/api.js';
 import { get } from '../../../state/resources/api/resource-changes.js';
 import { readProductInSlices } from '../models/read-product.js';
@@ -12,7 +12,7 @@ import type { ProductModel } from './product.js';
  * Lists the products that a CLI command may see. If no node serves devices yet, they are read from the product
  * resources and have only `properties`.
  */
-export async function listProducts(work: GuestWork): Promise<readonly ProductModel[]> {
+export async function listProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
   if ((await work.nodesOf(productsWire.service)).length > 0) return work.call(productsWire, undefined);
   if ((await work.nodesOf(get.service)).length === 0) return [];
   return (await work.call(get, { filter: 'product' })).map(resourceToProduct);

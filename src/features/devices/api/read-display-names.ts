@@ -1,5 +1,5 @@
 import { errorText, readField, withoutCode } from '../../../base/errors.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { findName } from '../directory/device-name.js';
 import { listWire } from '../operations.js';
 import { findDisplayName } from './display-name.js';
@@ -9,7 +9,7 @@ import { findDisplayName } from './display-name.js';
  * only prints a hint.
  */
 export async function readDisplayNames(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   names: readonly string[],
 ): Promise<ReadonlyMap<string, string | undefined>> {
   const devices = [...new Set(names.flatMap((name) => findName(name) ?? []))];

@@ -1,6 +1,6 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { FaultLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/fault-log.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { onGrid } from '../../../base/time/grid.js';
@@ -68,7 +68,7 @@ const noGatewayText =
  */
 class NodeUptime implements Uptime {
   readonly #host: FeatureHost;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   readonly #known: UptimeSpans;
   readonly #overloadChecks = new Set<() => boolean>();
   #offer: { readonly id: string; stop(): void } | undefined;
@@ -89,7 +89,7 @@ class NodeUptime implements Uptime {
   constructor(host: FeatureHost) {
     const { clock, logger } = host.parts;
     this.#host = host;
-    this.#faults = new FaultLog(clock, logger);
+    this.#faults = new WarningLog(clock, logger);
     this.#updatedAt = clock.now();
     this.#known = new UptimeSpans(this.#updatedAt);
     this.#load();

@@ -2,7 +2,7 @@ import { createWriteStream } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { ClusterError, errorText } from '../../../base/errors.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import type { ExportedDevice } from '../api.js';
 import { DeviceTable, toJsonLine } from './device-table.js';
@@ -16,7 +16,11 @@ export interface ExportFlags {
 type ReadDevices = () => AsyncIterable<ExportedDevice>;
 
 /** Writes the devices to a file or to the terminal. For CSV they are read twice, first to find the columns. */
-export async function exportDevices(work: Work, { format: given, out }: ExportFlags, read: ReadDevices): Promise<void> {
+export async function exportDevices(
+  work: CommandRuntime,
+  { format: given, out }: ExportFlags,
+  read: ReadDevices,
+): Promise<void> {
   const isJson = out === undefined ? work.json : /\.(?:jsonl?|ndjson)$/i.test(out);
   const format = given ?? (isJson ? 'jsonl' : 'csv');
   const noteProgress = createProgress(work.terminal);

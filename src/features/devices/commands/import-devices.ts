@@ -4,7 +4,7 @@ import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../b
 import { escapeControls } from '../../../base/log-text.js';
 import { findTenant } from '../../../base/tenant-names.js';
 import { bytesToText } from '../../../base/text.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
@@ -61,7 +61,12 @@ async function openWorkbook(bytes: Uint8Array, options: DeviceFileOptions & Work
 }
 
 /** Imports the valid rows of a file, and reports each invalid one. Rejects if any row was invalid. */
-export async function importDevices(work: Work, path: string, flags: ImportFlags, store: Put<Result>): Promise<void> {
+export async function importDevices(
+  work: CommandRuntime,
+  path: string,
+  flags: ImportFlags,
+  store: Put<Result>,
+): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   for await (const row of putRows(work, path, flags, store)) {
     if ('answer' in row) counts[row.answer] += 1;
@@ -80,7 +85,12 @@ export async function importDevices(work: Work, path: string, flags: ImportFlags
 }
 
 /** Dry run: prints each row that an import would add, change or refuse. Rejects if it would refuse any. */
-export async function tryImport(work: Work, path: string, flags: ImportFlags, ask: Put<DevicePutTrial>): Promise<void> {
+export async function tryImport(
+  work: CommandRuntime,
+  path: string,
+  flags: ImportFlags,
+  ask: Put<DevicePutTrial>,
+): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   const refuse = ({ line, device }: Settled<unknown>, why: string): void => {
     counts.bad += 1;
@@ -114,7 +124,7 @@ export async function tryImport(work: Work, path: string, flags: ImportFlags, as
 
 /** Sends the rows in concurrent batches, and yields their results in file order. */
 async function* putRows<Answer>(
-  { terminal }: Work,
+  { terminal }: CommandRuntime,
   path: string,
   flags: ImportFlags,
   put: Put<Answer>,

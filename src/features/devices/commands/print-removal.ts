@@ -1,9 +1,9 @@
 import { ClusterError } from '../../../base/errors.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 
 /** Prints the result of `device rm`. A history can outlive the record of its device. */
 export function printRemoval(
-  { print }: Pick<Work, 'print'>,
+  { print }: Pick<CommandRuntime, 'print'>,
   wasKnown: boolean,
   { device, history = false }: { readonly device: string; readonly history?: boolean },
 ): void {

@@ -6,7 +6,7 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { every } from '../../../base/time/every.js';
-import type { NodeWork, Work } from '../../../host/commands/command.js';
+import type { NodeCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { ProductModel } from '../api/product.js';
 import { nameToRef, refToName } from '../directory/device-name.js';
@@ -30,7 +30,7 @@ export interface SimulateInput extends Resolved<typeof simulationFlags> {
 type Passwords = ReadonlyMap<string, string | undefined>;
 
 /** Runs `scalebus simulate`. Fails if no device ever came online. */
-export async function runSimulation(work: NodeWork, input: SimulateInput): Promise<void> {
+export async function runSimulation(work: NodeCommandRuntime, input: SimulateInput): Promise<void> {
   const { product: given, forMs, devices, passwords, ca, ...flags } = input;
   const product = await findProduct(work, given);
   const listed = devices === undefined ? undefined : await readPasswords(devices, product.name);
@@ -62,7 +62,7 @@ export async function runSimulation(work: NodeWork, input: SimulateInput): Promi
   }
 }
 
-async function findProduct(work: NodeWork, given: string): Promise<ProductModel> {
+async function findProduct(work: NodeCommandRuntime, given: string): Promise<ProductModel> {
   if (/[/\\]|\.(?:ya?ml|json)$/i.test(given) || (existsSync(given) && statSync(given).isFile())) {
     return readOneProduct(given);
   }
@@ -109,7 +109,7 @@ async function readPasswords(path: string, product: string): Promise<Passwords> 
   return found;
 }
 
-async function watch(work: Work, simulation: DeviceSimulation, forMs = Infinity): Promise<void> {
+async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs = Infinity): Promise<void> {
   const { terminal } = work;
   const clock = new NodeClock();
   const startedMs = clock.now();

@@ -20,11 +20,11 @@ import type {
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { findEpochMs } from '../../../base/time/epoch.js';
 import type { Checked, Product } from '../api/product.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';
 
 /** A flag whose position on the command line matters: a topic or a message. */
-type TrialStep = Work['typed'][number];
+type TrialStep = CommandRuntime['typed'][number];
 
 /** The flags of `scalebus protocol try` whose position does not matter. */
 export interface TrialFlags {
@@ -38,7 +38,7 @@ export interface TrialFlags {
  * Runs `scalebus protocol try`, treating all messages as coming from one connection. Resolves with false if any is
  * refused.
  */
-export async function tryProtocol(work: Work, source: string, flags: TrialFlags): Promise<boolean> {
+export async function tryProtocol(work: CommandRuntime, source: string, flags: TrialFlags): Promise<boolean> {
   const steps = work.typed.filter(({ flag }) => ['topic', 'hex', 'text', 'base64'].includes(flag));
   const warn = (doubt: string): void => work.terminal.note(doubt);
   const protocol = await loadProtocols(source.split(','), warn);

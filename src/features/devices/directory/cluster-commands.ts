@@ -1,4 +1,4 @@
-import { findDataFault } from '../../../base/data.js';
+import { findDataError } from '../../../base/data.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
 import { PushQueue } from '../../../base/collections/push-queue.js';
@@ -61,7 +61,7 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
   checkInteger('keepMs', keepMs, 1, 30 * 86_400_000);
   checkWord('wait', until, new Set(['replied', 'sent']));
   checkWord('ifOffline', ifOffline, new Set(['fail', 'keep']));
-  const fault = findDataFault(input);
+  const fault = findDataError(input);
   if (fault !== undefined) {
     throw new ClusterError('invalid-value', `the input of command ${name}: ${fault.why}`, {
       details: { reason: 'invalid' },

@@ -1,6 +1,6 @@
 import { dataDepthMax, isPlainObject } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
-import { findJsonFault } from '../../../base/json-data.js';
+import { findJsonError } from '../../../base/json-data.js';
 import {
   checkFlag,
   checkObject,
@@ -45,7 +45,7 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
   }
   checkObject('settings', 'give an object', settings);
   checkFlag('disabled', disabled);
-  const fault = findJsonFault(settings, () => false);
+  const fault = findJsonError(settings, () => false);
   if (fault !== undefined) throw new ClusterError('invalid-value', `settings.${fault.path}: ${fault.why}`);
 }
 

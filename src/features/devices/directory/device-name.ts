@@ -1,4 +1,4 @@
-import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
@@ -68,7 +68,7 @@ export function stateTopic({ product, id }: DeviceRef): string {
  */
 export function findStateName(event: BusEvent): string | undefined {
   const name = readField(event.value, 'device');
-  if (typeof name !== 'string' || isOfOtherCluster(event)) return undefined;
+  if (typeof name !== 'string' || isFromOtherCluster(event)) return undefined;
   return findName(name) === name && stateTopic(nameToRef(name)) === event.topic ? name : undefined;
 }
 

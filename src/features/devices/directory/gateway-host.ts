@@ -28,7 +28,7 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DeviceVisits, type VisitPeers } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { beginNote, notedHeader } from './note-command.js';
-import { isOfOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
+import { isFromOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
 import { busRootOf } from '../../../base/tenant-names.js';
 
@@ -297,7 +297,7 @@ export class GatewayHost {
 
   #onOnline(event: BusEvent): void {
     const { value, source } = event;
-    if (source === this.#context.self.name || isOfOtherCluster(event)) return;
+    if (source === this.#context.self.name || isFromOtherCluster(event)) return;
     const name = findCapturedName(event.captures);
     if (name === undefined) return;
     const version = readField(value, 'version');

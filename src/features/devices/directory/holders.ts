@@ -1,7 +1,7 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findRandom } from '../../../base/random.js';
-import { byMethod, findCapable, findLacking } from '../../../host/capabilities.js';
+import { byMethod, findCapable, findMissingCapability } from '../../../host/capabilities.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';
@@ -141,7 +141,7 @@ export class Holders {
 
   /** Lists the nodes that store device records, but do not support desired state. */
   listWithoutDesiredState(): readonly string[] {
-    return findLacking(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
+    return findMissingCapability(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
   }
 
   /** Checks whether a node retains a device that another client is trying to use. See `DeviceVisits`. */

@@ -1,5 +1,5 @@
 /** Compatibility with nodes of release 2ec91f2, which have no device directory. */
-import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
+import { isFromOtherCluster } from '../../../cluster/access/system-names.js';
 import { readField } from '../../../base/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { findCapturedName } from './device-name.js';
@@ -16,7 +16,7 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     const epoch = members.get(node);
     if (readField(value, 'version') !== undefined || readField(value, 'node') !== node || epoch === undefined) return;
     const name = findCapturedName(event.captures);
-    if (name === undefined || isOfOtherCluster(event)) return;
+    if (name === undefined || isFromOtherCluster(event)) return;
     const text = (field: string): string => String(readField(value, field)).slice(0, 200);
     const facts = { node, epoch, isOld: true, clientId: text('clientId') };
     if (topic.endsWith('/offline')) held.release(name, { ...facts, state: 'offline', reason: text('reason') }, true);

@@ -1,5 +1,5 @@
 import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toOwnText } from '../../../base/tenant-names.js';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
@@ -35,7 +35,7 @@ export function beginNote(
   const tenant = findTenant(product);
   return (outcome) => {
     const words = tenant !== undefined &&
-      outcome.status === 'failed' && { message: toOwnText(tenant, outcome.message) };
+      outcome.status === 'failed' && { message: stripTenantPrefixes(tenant, outcome.message) };
     const value = withoutUndefined({ ...given, ...outcome, ...words });
     void notes.add({ kind: 'command', product, device: id, timeMs, name, value });
   };

@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../../base/cancel.js';
 import { after, type Clock } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
-import { cloneData, findDataFault } from '../../../base/data.js';
+import { cloneData, findDataError } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
 import type { Random } from '../../../base/random.js';
@@ -287,7 +287,7 @@ function addPart(pending: Pending, output: unknown): string | undefined {
   // Even a part that needs no memory of its own takes a slot in the list.
   parts.bytes += 8 + toLiveBytes(output, replyBytesMax, true);
   if (parts.bytes > replyBytesMax) return `its parts take more than ${replyBytesMax} bytes`;
-  const fault = findDataFault(output);
+  const fault = findDataError(output);
   if (fault === undefined) parts.outputs.push(cloneData(output));
   return fault?.why;
 }

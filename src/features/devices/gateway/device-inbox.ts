@@ -1,5 +1,5 @@
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
-import { cloneData, findDataFault } from '../../../base/data.js';
+import { cloneData, findDataError } from '../../../base/data.js';
 import { errorText } from '../../../base/errors.js';
 import { findWriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 import type {
@@ -574,7 +574,7 @@ export class DeviceInbox {
  * it.
  */
 function toKept<Item extends DecodedItem>(item: Item): Item {
-  return findDataFault(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
+  return findDataError(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
 }
 
 function withParent(decoded: Decoded, { device, via }: DeviceOrigin): Decoded {

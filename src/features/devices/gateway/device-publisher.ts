@@ -25,7 +25,7 @@ import { findReportId } from './report-ids.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
-import { cloneData, dataDepthMax, isData, findDataFault, isBytes } from '../../../base/data.js';
+import { cloneData, dataDepthMax, isData, findDataError, isBytes } from '../../../base/data.js';
 import { headersBytesMax, headersMax } from '../../../base/limits.js';
 import { utf8Length } from '../../../base/text.js';
 import { toOwnName } from '../../../base/tenant-names.js';
@@ -458,7 +458,7 @@ function hasProtoKey(value: unknown, depth: number): boolean {
 /** Clones a value that contains bytes. They may be a view of the payload, which is valid only during the call. */
 function withOwnBytes(value: unknown, decoded: PublishedMessage): unknown {
   const given = decoded.kind === 'report' ? decoded.properties : decoded.data;
-  return hasBytes(given, dataDepthMax) && findDataFault(value) === undefined ? cloneData(value) : value;
+  return hasBytes(given, dataDepthMax) && findDataError(value) === undefined ? cloneData(value) : value;
 }
 
 function hasBytes(value: unknown, depth: number): boolean {

@@ -1,5 +1,5 @@
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
-import { toOwnText } from '../../../base/tenant-names.js';
+import { stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type {
   DeviceClient,
   DeviceRef,
@@ -145,7 +145,7 @@ function toFailure(
   // The message of any other error may reveal internals that a device must not see.
   const { code, message: text } =
     error instanceof ClusterError ? error : { code: 'internal', message: 'the node failed' };
-  const why = withoutCode(tenant === undefined ? text : toOwnText(tenant, text));
+  const why = withoutCode(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
   host.reportDrop(device, `a question failed: ${errorText(error)}`);
   return message.response === undefined
     ? { error: { code, message: why } }

@@ -1,7 +1,7 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { deviceTopics, jsonTopicOwners } from '../../../cluster/access/device-topics.js';
 import { isDate } from '../../../base/data.js';
-import { findJsonFault } from '../../../base/json-data.js';
+import { findJsonError } from '../../../base/json-data.js';
 import { parseJson } from '../../../base/parse-json.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { isAnswerFilter } from '../api/answer-filter.js';
@@ -82,7 +82,7 @@ export class JsonProtocol implements DeviceProtocol {
     const { id, input } = command;
     // JSON would turn a Map into {} and NaN into null, so the device would get a different command than the one that
     // was sent.
-    const fault = input === undefined ? undefined : findJsonFault(input, isDate);
+    const fault = input === undefined ? undefined : findJsonError(input, isDate);
     if (fault !== undefined) return payloadFault(`input${fault.path === '' ? '' : `.${fault.path}`}: ${fault.why}`);
     const topic = `${device.product}/${device.id}/${deviceTopics.command}${command.name}`;
     return { topic, payload: textToBytes(JSON.stringify({ id, input })), qos: 1, headers: {} };

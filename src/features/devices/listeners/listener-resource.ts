@@ -13,7 +13,7 @@ import { planListener } from './listener-plan.js';
 import { RunningListener } from './running-listener.js';
 import type { Resolved, Variables } from '../../../config/field.js';
 import { readDocument } from '../../../config/read.js';
-import { readSpelt } from '../../../config/similar-names.js';
+import { readAnySpelling } from '../../../config/similar-names.js';
 
 /** Validates the document of a listener. Rejects if it is invalid. */
 export async function checkListener(
@@ -112,13 +112,13 @@ async function documentToOptions(
   options['protocol'] =
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
     (given.registers === undefined ? resources.protocol : undefined);
-  if (files.has(String(readSpelt(texts, 'authenticate')))) {
+  if (files.has(String(readAnySpelling(texts, 'authenticate')))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {
       throw new ClusterError('invalid-options', 'authenticate: the module must export it');
     }
   }
   // Trailing whitespace in a file is not part of the password.
-  if (files.has(String(readSpelt(texts, 'password')))) options['password'] = given.password?.trimEnd();
+  if (files.has(String(readAnySpelling(texts, 'password')))) options['password'] = given.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
-import { copiesOptionOf } from '../../../host/copies.js';
+import { replicationOptionOf } from '../../../host/copies.js';
 import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';
@@ -115,7 +115,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
     ...options,
     paused,
-    withholdsAcks: copiesOptionOf(node) !== undefined,
+    withholdsAcks: replicationOptionOf(node) !== undefined,
     needsLogin: protocol.needsLogin === true,
     proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,

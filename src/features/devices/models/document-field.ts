@@ -1,7 +1,7 @@
 import { isRecord, pathToText } from '../../../config/faults.js';
 import type {
   Field,
-  FieldFault,
+  FieldError,
   FieldPath,
   Group,
   ReadOptions,
@@ -132,7 +132,7 @@ export class DocumentField {
 
   #read<F extends Field>(field: F, value?: unknown, more?: ReadOptions): Resolved<F>;
   #read(field: Field, value: unknown = this.value ?? null, more?: ReadOptions): unknown {
-    const faults: FieldFault[] = [];
+    const faults: FieldError[] = [];
     const options = { from: 'file', allowsEmpty: true, ...more } as const;
     const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults });
     if (faults.length > 0) throw toError(faults.slice(0, 10));
@@ -140,7 +140,7 @@ export class DocumentField {
   }
 }
 
-function toError(details: readonly FieldFault[]): ClusterError {
+function toError(details: readonly FieldError[]): ClusterError {
   return new ClusterError('invalid-options', details.map(({ message }) => message).join('\n'), { details });
 }
 

@@ -1,5 +1,5 @@
-import { findDoubts } from '../../../config/doubtful-texts.js';
-import { findYamlHabit } from '../../../config/yaml-text.js';
+import { findYamlWarnings } from '../../../config/doubtful-texts.js';
+import { findCommonYamlMistake } from '../../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
 import { finishNow, type Sliced } from '../../../base/time/slices.js';
@@ -38,7 +38,7 @@ export function* readDocumentsInSlices<T>(
     const fault = document.findError();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
     if (fault !== undefined) {
-      const isExplained = findYamlHabit(document.text) !== undefined;
+      const isExplained = findCommonYamlMistake(document.text) !== undefined;
       throw refuse([isExplained ? fault : { ...fault, message: `${fault.message}; ${hint}` }]);
     }
     try {
@@ -50,7 +50,7 @@ export function* readDocumentsInSlices<T>(
     }
   }
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);
-  if (warn !== undefined) for (const doubt of findDoubts({ file, text })) warn(doubt);
+  if (warn !== undefined) for (const doubt of findYamlWarnings({ file, text })) warn(doubt);
   return results;
 }
 

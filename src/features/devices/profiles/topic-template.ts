@@ -1,4 +1,4 @@
-import { isOpenLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.js';
+import { isMultiLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.js';
 import { ClusterError } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
 import type { DocumentField } from '../models/document-field.js';
@@ -20,7 +20,7 @@ export class TopicTemplate {
     this.names = levels.flatMap((level) => /^\{(\w+)/.exec(level)?.[1] ?? []);
     if (new Set(this.names).size < this.names.length) throw field.expected('each name once');
     // With two multi-level wildcards, matching a long topic would take quadratic time.
-    if (levels.filter(isOpenLevel).length > 1) throw field.expected('at most one # or {name...}');
+    if (levels.filter(isMultiLevel).length > 1) throw field.expected('at most one # or {name...}');
     this.filter = templateToFilter(this.text);
     this.#pattern = templateToPattern(this.text);
   }

@@ -1,5 +1,5 @@
 import { isBytes, isDate } from '../../../base/data.js';
-import { findJsonFault } from '../../../base/json-data.js';
+import { findJsonError } from '../../../base/json-data.js';
 import { parseJson } from '../../../base/parse-json.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceFault } from '../api/device.js';
@@ -45,7 +45,7 @@ export function findJsonBody(payload: Uint8Array): unknown {
 export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
   if (isBytes(value)) return value;
   if (value === undefined || value === null || typeof value === 'string') return textToBytes(value ?? '');
-  const fault = findJsonFault(value, isDate);
+  const fault = findJsonError(value, isDate);
   return fault === undefined
     ? textToBytes(JSON.stringify(value))
     : payloadFault(`${fault.path || 'input'}: ${fault.why}`);

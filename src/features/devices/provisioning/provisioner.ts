@@ -1,4 +1,4 @@
-import type { LoginTry } from '../../../cluster/access/guess-limit.js';
+import type { LoginAttempt } from '../../../cluster/access/guess-limit.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import { throwRefusal } from '../../../cluster/access/usage.js';
 import { emptyBytes } from '../../../base/bytes.js';
@@ -173,6 +173,6 @@ const misleadingId = /[*{}\p{Cc}]|(?:^|\/)(?:\.\.?|[+#])(?:\/|$)/u;
 
 const hashKey = textToBytes('the secret of a product');
 
-function toGuess(product: string, { secret, remote }: Omit<Claim, 'name'>): LoginTry {
+function toGuess(product: string, { secret, remote }: Omit<Claim, 'name'>): LoginAttempt {
   return { way: 'devices', remote, account: `${product}/*`, secret };
 }

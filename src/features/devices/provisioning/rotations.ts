@@ -1,7 +1,7 @@
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { ClusterError } from '../../../base/errors.js';
-import { findLacking } from '../../../host/capabilities.js';
+import { findMissingCapability } from '../../../host/capabilities.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import { toName } from '../directory/device-name.js';
@@ -52,7 +52,7 @@ function check({ rpc }: HostNode, secret: string): void {
   // A node of an older release would refuse the old secret immediately, and would never close the connections that used
   // it.
   const able = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
-  const older = findLacking(rpc.instances(holderContract.name), ({ node }) => able.has(node));
+  const older = findMissingCapability(rpc.instances(holderContract.name), ({ node }) => able.has(node));
   if (older.length === 0) return;
   throw new ClusterError('incompatible', `these nodes know no overlap: ${older.join(', ')}; upgrade them first`);
 }

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { textToBytes } from '../../../base/text.js';
 import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
-import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
+import { type ClientMessage, describeServerCode } from '../../../io/mqtt/machine/client/client-packets.js';
 import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../io/transport/connections.js';
 
@@ -27,7 +27,7 @@ const limits = { answerMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 
 const waitingMax = 100;
 const bufferedBytesMax = 256 * 1024;
 const filterFlags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
-const loginRefusals = [0x86, 0x87].map((code) => `connection: ${serverCodeToText(code)}`);
+const loginRefusals = [0x86, 0x87].map((code) => `connection: ${describeServerCode(code)}`);
 
 /** Opaque value of a published message, passed to `onConfirmed` when the broker acknowledges it. */
 type Mark = object | undefined;
@@ -89,7 +89,7 @@ export class DeviceLink implements ClientOwner<Mark> {
 
   subscribed(_packetId: number, codes: readonly number[]): void {
     const refusal = codes.find((code) => code >= 0x80);
-    const why = refusal === undefined ? undefined : `the broker refuses a filter: ${serverCodeToText(refusal)}`;
+    const why = refusal === undefined ? undefined : `the broker refuses a filter: ${describeServerCode(refusal)}`;
     if (this.#state !== 'connecting') return why === undefined ? undefined : this.#owner.onDropped(why);
     if (why !== undefined) return this.failed('refused', why);
     this.#state = 'ready';
@@ -110,7 +110,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   }
 
   published(mark: Mark, code: number): void {
-    if (code >= 0x80) this.#owner.onDropped(`the broker refuses a message: ${serverCodeToText(code)}`);
+    if (code >= 0x80) this.#owner.onDropped(`the broker refuses a message: ${describeServerCode(code)}`);
     else if (mark !== undefined) this.#owner.onConfirmed(mark);
   }
 

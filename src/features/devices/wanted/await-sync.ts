@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
 import { hasFields } from '../../../base/value-paths.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import type { DeviceFilter, DeviceState, WantedState } from '../api.js';
 import { nameToRef } from '../directory/device-name.js';
 import type { Values } from './machine/wish.js';
@@ -23,7 +23,12 @@ export function unlistedToLine(property: string): string {
 }
 
 /** Shows progress until no online device of a target is pending. Rejects if a device has refused, or on timeout. */
-export async function awaitSync(work: GuestWork, target: string, waitMs: number, count: Count): Promise<void> {
+export async function awaitSync(
+  work: GuestCommandRuntime,
+  target: string,
+  waitMs: number,
+  count: Count,
+): Promise<void> {
   const { terminal } = work;
   const { clock } = terminal;
   const endMs = clock.now() + waitMs;

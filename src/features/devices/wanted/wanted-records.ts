@@ -1,6 +1,6 @@
 import { Alarm } from '../../../base/time/alarm.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
-import { findTenant, toOwnText } from '../../../base/tenant-names.js';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { DeviceWanted } from '../api.js';
 import type { DeviceRecord } from '../directory/device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
@@ -99,7 +99,8 @@ export class WantedRecords implements RecordReviewer {
     const isStored = sync === record.sync || !isKnown(record);
     if (goal === undefined || sync?.state === undefined) return { wanted: undefined, isStored };
     const tenant = findTenant(name);
-    const fault = tenant === undefined || goal.fault === undefined ? goal.fault : toOwnText(tenant, goal.fault);
+    const fault =
+      tenant === undefined || goal.fault === undefined ? goal.fault : stripTenantPrefixes(tenant, goal.fault);
     const { version, state, refusal } = sync;
     return { wanted: withoutUndefined({ version, values: goal.values, state, why: fault ?? refusal }), isStored };
   }

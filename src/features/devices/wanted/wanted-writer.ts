@@ -1,4 +1,4 @@
-import { findTenant, toOwnText } from '../../../base/tenant-names.js';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { canWait, failure } from '../directory/command-outcome.js';
 import { CommandSender } from '../directory/command-sender.js';
@@ -133,6 +133,6 @@ function toEnd(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: bo
   const tenant = findTenant(name);
   return {
     kind: 'refused',
-    why: (tenant === undefined ? outcome.message : toOwnText(tenant, outcome.message)).slice(0, 200),
+    why: (tenant === undefined ? outcome.message : stripTenantPrefixes(tenant, outcome.message)).slice(0, 200),
   };
 }

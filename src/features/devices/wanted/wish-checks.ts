@@ -1,6 +1,6 @@
 import { isLabelSelector } from '../../../cluster/access/scope.js';
 import { ClusterError } from '../../../base/errors.js';
-import { findJsonFault } from '../../../base/json-data.js';
+import { findJsonError } from '../../../base/json-data.js';
 import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { hasFields } from '../../../base/value-paths.js';
@@ -55,7 +55,7 @@ export function toChange(values: unknown, options: WantOptions): WishChange & { 
   if (!hasFields(values) || Object.keys(values).length === 0) {
     throw new ClusterError('invalid-value', 'give the desired values as an object, such as {"limit":80}');
   }
-  const fault = findJsonFault(values);
+  const fault = findJsonError(values);
   if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
   // Drop whatever JSON cannot represent, such as `undefined`, because no device could report it.
   const plain: unknown = JSON.parse(JSON.stringify(values));

@@ -1,7 +1,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { unlessAborted } from '../../../base/abort-listener.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import type { FilesCaller } from '../files-caller.js';
 import { filesService, partBytes } from '../wires.js';
@@ -10,7 +10,7 @@ import { filesService, partBytes } from '../wires.js';
  * Creates the `FilesCaller` of a CLI command. With a login it writes smaller chunks, because the console accepts bodies
  * of only 1 MiB, and the bytes are sent in Base64. Rejects if no node stores files.
  */
-export async function createCaller(work: GuestWork): Promise<FilesCaller & { readonly writeBytes?: number }> {
+export async function createCaller(work: GuestCommandRuntime): Promise<FilesCaller & { readonly writeBytes?: number }> {
   await work.require(filesService);
   const { clock, signal } = work.terminal;
   const progress = createProgress(work.terminal);
@@ -27,7 +27,7 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
 }
 
 /** Returns a function that periodically prints how many bytes are done. */
-export function showBytes(work: GuestWork, verb: string, size: number | undefined): (bytes: number) => void {
+export function showBytes(work: GuestCommandRuntime, verb: string, size: number | undefined): (bytes: number) => void {
   const progress = createProgress(work.terminal);
   return (bytes) => progress(() => `${verb} ${shareToText(bytes, size)}`);
 }
@@ -42,7 +42,11 @@ export function shareToText(bytes: number, size: number | undefined): string {
 }
 
 /** Hashes a local file. */
-export async function hashChunks(work: GuestWork, chunks: AsyncIterable<Uint8Array>, size: number): Promise<Hash> {
+export async function hashChunks(
+  work: GuestCommandRuntime,
+  chunks: AsyncIterable<Uint8Array>,
+  size: number,
+): Promise<Hash> {
   const [hash, show] = [createHash('sha256'), showBytes(work, 'checked', size)];
   let bytes = 0;
   for await (const chunk of chunks) {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { download } from '../download.js';
 import { toBaseName } from '../file-names.js';
 import { persistBriefly } from '../files-caller.js';
@@ -18,7 +18,7 @@ interface GetInput {
 }
 
 /** Runs `scalebus file get`. The download gets its final name only when it is complete and its checksum matches. */
-export async function getFile(work: GuestWork, { name, path: given = '.', resume }: GetInput): Promise<void> {
+export async function getFile(work: GuestCommandRuntime, { name, path: given = '.', resume }: GetInput): Promise<void> {
   const caller = await createCaller(work);
   const file = await persistBriefly(caller, wires.info, { name });
   const { size, sha256 } = file;

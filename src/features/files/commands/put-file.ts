@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { optionError, withoutUndefined } from '../../../base/option-checks.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { upload } from '../upload.js';
 import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
 import { fileToLine } from './file-lines.js';
@@ -16,7 +16,7 @@ interface PutInput {
 
 /** Runs `scalebus file put`. */
 export async function putFile(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   { path, name = basename(path), sha256, resume }: PutInput,
 ): Promise<void> {
   const caller = await createCaller(work);

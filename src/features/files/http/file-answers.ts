@@ -1,6 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { ClusterError, type ErrorCode, withoutCode } from '../../../base/errors.js';
-import { FaultLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/fault-log.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 import { waitFor } from '../../../base/time/waiting.js';
 import type { HostParts } from '../../../host/host-parts.js';
@@ -35,7 +35,7 @@ export class FileAnswers {
   readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
   readonly #contents: SignedContents;
   readonly #budget: TurnBudget;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   readonly #bySource = new Map<string, number>();
   #downloads = 0;
 
@@ -43,7 +43,7 @@ export class FileAnswers {
     this.#parts = parts;
     this.#contents = contents;
     this.#budget = new TurnBudget(parts.clock, turnBytes);
-    this.#faults = new FaultLog(parts.clock, parts.logger);
+    this.#faults = new WarningLog(parts.clock, parts.logger);
   }
 
   /**

@@ -11,7 +11,7 @@ import { connectionToDuplex } from '../../../io/transport/connection-duplex.js';
 import type { Connection, Connections } from '../../../io/transport/connections.js';
 import { LayeredListener } from '../../../io/transport/layered-listener.js';
 import { throttleRequests } from '../../../io/transport/throttled-requests.js';
-import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/stranger-limit.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
 import type { FilesHostOptions } from '../options.js';
 import type { SignedContents } from '../signed-contents.js';
@@ -34,7 +34,7 @@ const strangerLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 30_000 
 
 interface Client {
   readonly remote: string;
-  stranger: Stranger | undefined;
+  stranger: UnauthenticatedConnection | undefined;
   /** Completion of the last request. The requests of one connection are served in order. */
   answering: Promise<void>;
 }
@@ -88,11 +88,11 @@ async function secure(
 class FileFront {
   readonly #server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 4096 });
   readonly #clients = new Map<Duplex, Client>();
-  readonly #strangers: StrangerLimit;
+  readonly #strangers: UnauthenticatedLimit;
   readonly #answers: FileAnswers;
 
   constructor({ parts }: FeatureHost, contents: SignedContents) {
-    this.#strangers = new StrangerLimit(parts, strangerLimits);
+    this.#strangers = new UnauthenticatedLimit(parts, strangerLimits);
     this.#answers = new FileAnswers(parts, contents);
     throttleRequests(this.#server, parts.clock, 1);
     this.#server.on('request', (request, response) => {

@@ -2,7 +2,7 @@ import { open, rename, rm } from 'node:fs/promises';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
 import { optionError } from '../../../base/option-checks.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import type { HistoryPage, HistoryPoint } from '../api.js';
 import { WideTable } from '../files/wide-table.js';
 import { csvHeader, pointsToCsv } from '../files/write-csv.js';
@@ -24,7 +24,7 @@ export interface ExportFile {
  * existing file intact.
  */
 export async function exportReadings(
-  work: Work,
+  work: CommandRuntime,
   file: ExportFile,
   read: () => AsyncIterable<HistoryPage<HistoryPoint>>,
 ): Promise<void> {

@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { Spellings } from '../../../config/spellings.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
-import type { GuestWork, Work } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
 import { listProducts } from '../../devices/api/list-products.js';
 import type { ProductModel } from '../../devices/api/product.js';
 import type { HistoryPoint } from '../api.js';
@@ -34,7 +34,7 @@ const shownFaultsMax = 100;
 
 /** Imports the valid rows of a file, and reports the invalid ones. Rejects at the end if there were any. */
 export async function importReadings(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   path: string,
   flags: ImportFlags,
   write: (request: WriteRequest) => Promise<WriteResult>,
@@ -66,7 +66,7 @@ export async function importReadings(
 }
 
 /** Fetches the product models. They are only used for warnings, so the import continues if this fails. */
-function askProducts(work: GuestWork): Promise<readonly ProductModel[]> {
+function askProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
   return listProducts(work).catch((error: unknown) => {
     work.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
     return [];
@@ -76,7 +76,7 @@ function askProducts(work: GuestWork): Promise<readonly ProductModel[]> {
 /** One import of a file. Batches are sent sequentially, so that the later of two rows with the same reading wins. */
 class Import {
   readonly counts = { readings: 0, empty: 0, bad: 0 };
-  readonly #work: Work;
+  readonly #work: CommandRuntime;
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
   readonly #spellings = new Spellings();
@@ -86,7 +86,7 @@ class Import {
   #faults: Fault[] = [];
   #weight = 0;
 
-  constructor(work: Work, path: string, write: (points: readonly HistoryPoint[]) => Promise<WriteResult>) {
+  constructor(work: CommandRuntime, path: string, write: (points: readonly HistoryPoint[]) => Promise<WriteResult>) {
     this.#work = work;
     this.#path = path;
     this.#write = write;

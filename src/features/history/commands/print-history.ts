@@ -2,7 +2,7 @@ import { durationToText } from '../../../config/units.js';
 import { timeToText } from '../../../base/date-text.js';
 import { escapeControls } from '../../../base/log-text.js';
 import { toJson } from '../../../base/plain-json.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type {
   HistoryAnswer,
@@ -24,7 +24,10 @@ const widthMax = 40;
  * Prints notes on what is missing from a result. They go to standard error even with `--json`, so that a script does
  * not miss data silently.
  */
-export function noteCompleteness({ terminal }: Work, { completeUntilMs, notes = [] }: HistoryCompleteness): void {
+export function noteCompleteness(
+  { terminal }: CommandRuntime,
+  { completeUntilMs, notes = [] }: HistoryCompleteness,
+): void {
   if (terminal.clock.wallMs() - completeUntilMs > behindMsMax) {
     terminal.note(`reports that arrived after ${timeToText(completeUntilMs)} may be missing`);
   }
@@ -32,7 +35,7 @@ export function noteCompleteness({ terminal }: Work, { completeUntilMs, notes = 
 }
 
 /** Prints a table with one line for each period and series. */
-export function printAnswer(work: Work, answer: HistoryAnswer, zone: string | undefined): void {
+export function printAnswer(work: CommandRuntime, answer: HistoryAnswer, zone: string | undefined): void {
   noteCompleteness(work, answer);
   const [first] = answer.series;
   if (first === undefined) return work.hint('no readings match');
@@ -61,7 +64,7 @@ export function printAnswer(work: Work, answer: HistoryAnswer, zone: string | un
 
 /** Prints one line for each point. */
 export async function printPoints(
-  work: Work,
+  work: CommandRuntime,
   batches: AsyncIterable<HistoryPage<HistoryPoint>>,
   zone: string | undefined,
 ): Promise<void> {
@@ -73,7 +76,7 @@ export async function printPoints(
 
 /** Prints one line for each entry of all pages. */
 export async function printEntries(
-  work: Work,
+  work: CommandRuntime,
   read: (after: string) => Promise<HistoryPage<HistoryEntry>>,
   zone: string | undefined,
 ): Promise<void> {
@@ -92,7 +95,7 @@ export function infoToLine({ name, products, keepMs, keepSummariesMs, database }
 
 /** Prints the items of all pages. Returns false if there were none. */
 async function printPages<Item>(
-  work: Work,
+  work: CommandRuntime,
   pages: AsyncIterable<HistoryPage<Item>>,
   toLine: (item: Item) => string,
 ): Promise<boolean> {

@@ -1,7 +1,7 @@
 import { bytesToBase64 } from '../../../base/base64.js';
 import { textToBytes } from '../../../base/text.js';
 import { within } from '../../../base/time/waiting.js';
-import { type HttpAnswer, HttpClient } from '../../../io/http-client/http-client.js';
+import { type HttpResponse, HttpClient } from '../../../io/http-client/http-client.js';
 import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.js';
 import type { DatabasePlace } from './history-database.js';
 
@@ -64,7 +64,7 @@ export class HttpDatabase {
     body,
     contentType = 'text/plain; charset=utf-8',
     timeoutMs = this.#place.timeoutMs,
-  }: DatabaseRequest): Promise<HttpAnswer> {
+  }: DatabaseRequest): Promise<HttpResponse> {
     const { clock, openServer } = this.#place;
     const { ports, parameter } = this.#dialect;
     const server = await openServer();

@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { hasFields } from '../../../base/value-paths.js';
-import { concernsOf, listNames } from '../../../host/concerns.js';
+import { healthOf, listNames } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { streams } from '../../../state/streams/feature.js';
 import type { BridgeMessage } from '../../bridges/api/bridge.js';
@@ -133,7 +133,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
 function createLossReports(host: FeatureHost, history: string): Pick<Hooks & PendingParts, 'onLoss' | 'onOutdated'> {
   const { logger, clock } = host.parts;
   const log = new LimitedLog(logger, clock);
-  const concerns = concernsOf(host);
+  const concerns = healthOf(host);
   return {
     onLoss: (cause, devices) => {
       const message = `The stream history.${history}.held ${cause}. These devices may lack reports: ${listNames(devices)}`;

@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import type { Absence } from '../../../host/data-owners.js';
 import type { RecordedEvent, Taken } from '../intake/history-intake.js';
 import type { OwnTimes } from '../intake/own-times.js';
@@ -34,6 +34,6 @@ export interface LeaderParts extends Keeping {
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly metrics: StoreMetrics;
 }

@@ -1,7 +1,7 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { must } from '../../../base/assert.js';
 import { endsInTime } from '../../../base/time/waiting.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/concerns.js';
 import { type Absence, dataOwnersOf } from '../../../host/data-owners.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { lagsOf } from '../../../host/lags.js';
@@ -76,7 +76,7 @@ async function start(
     sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), count),
     clock,
     logger,
-    concerns: concernsOf(host),
+    concerns: healthOf(host),
     metrics: partition?.metrics ?? createStoreMetrics(metrics, name),
   });
   const handlers = leaderHandlers(seat, async () => host.storage?.readHeadroom?.());
@@ -88,7 +88,7 @@ async function start(
   const unlisten = running.streams.listen(chooseOutside);
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
   choose();
-  const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, concernsOf(host));
+  const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, healthOf(host));
   const hideLag = lagsOf(host).add(() => {
     const log = running.streams.local?.findLog(streams.nameOf('inbox'));
     if (log === undefined || findLeader() !== host.name) return [];

@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from '../../../base/clock.js';
 import { onGrid } from '../../../base/time/grid.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import type { HistoryStreams } from './history-streams.js';
 
 const periodMs = 5000;
@@ -8,7 +8,7 @@ const periodMs = 5000;
 const warnShare = 0.75;
 
 /** Raises a warning on the inbox's leader before the inbox is full. Returns a function that stops watching. */
-export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: Concerns): CancelTimer {
+export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: NodeHealth): CancelTimer {
   let clear: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {
     const log = streams.streams.local?.findLog(streams.nameOf('inbox'));

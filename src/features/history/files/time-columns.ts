@@ -1,4 +1,4 @@
-import { findClock, isDateCell } from '../../../config/table-dates.js';
+import { findTimeOfDay, isDateCell } from '../../../config/table-dates.js';
 import { ClusterError } from '../../../base/errors.js';
 
 /** The header of a table, and its first rows. */
@@ -42,7 +42,7 @@ export function toKey(title: string): string {
  */
 export function findClockCell(cell: string): string | undefined {
   if (/^(?:1899-12-31|1904-01-02)T00:00:00\.000$/.test(cell)) return '24:00';
-  return findClock(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
+  return findTimeOfDay(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
 }
 
 /** Whether a cell is an integer from 0 to 24. */

@@ -1,4 +1,4 @@
-import { DateColumn, findClock } from '../../../config/table-dates.js';
+import { DateColumn, findTimeOfDay } from '../../../config/table-dates.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { timeToText } from '../../../base/date-text.js';
 import { describeGiven } from '../../../base/option-checks.js';
@@ -185,7 +185,7 @@ function chooseZone(named: Zone | undefined, titled: Zone | undefined): Zone | u
 
 function findTitleZone(column: FileColumn | undefined): Zone | undefined {
   const zone = titleZone.exec(column?.title ?? '')?.[1]?.replace(' ', '') ?? '';
-  const offsetMs = findWrittenTime(`2000-01-01T${findClock(`00:00${zone}`)}`)?.offsetMs;
+  const offsetMs = findWrittenTime(`2000-01-01T${findTimeOfDay(`00:00${zone}`)}`)?.offsetMs;
   return offsetMs === undefined ? undefined : { name: `${zone} as the title says`, offsetAt: () => offsetMs };
 }
 

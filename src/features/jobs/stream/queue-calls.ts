@@ -3,9 +3,9 @@ import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { hashText } from '../../../base/hash.js';
-import { byHello, findLacking } from '../../../host/capabilities.js';
+import { byHello, findMissingCapability } from '../../../host/capabilities.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import { folderCapability, jobStreamsCapability } from '../../../host/member-traits.js';
+import { dataDirectoryCapability, jobStreamsCapability } from '../../../host/member-traits.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
 import { streams } from '../../../state/streams/feature.js';
 import { queueContract } from './queue-contract.js';
@@ -68,8 +68,8 @@ export class QueueCalls {
     const others = membership.members().filter(({ name, epoch, status }) => {
       return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
     });
-    const earlier = findLacking(others, byHello(links, jobStreamsCapability, 'lacking'));
-    const mayStore = byHello(links, folderCapability, 'capable');
+    const earlier = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
+    const mayStore = byHello(links, dataDirectoryCapability, 'capable');
     if (earlier.some((name) => !mayStore({ name }))) this.#earlierAtMs = nowMs;
     return (earlier.length > 0 || nowMs < this.#earlierAtMs + restartMs) && this.listServers().length > 0;
   }

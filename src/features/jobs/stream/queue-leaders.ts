@@ -3,8 +3,8 @@ import { isTransient } from '../../../base/failures.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { sleep, waitUntil } from '../../../base/time/waiting.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
-import { concernsOf } from '../../../host/concerns.js';
-import { copiesOf } from '../../../host/copies.js';
+import { healthOf } from '../../../host/concerns.js';
+import { replicationFactorOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { FoundLag } from '../../../host/lags.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
@@ -127,7 +127,7 @@ export class QueueLeaders {
       }
       const remedy = `fix the cause that the message names, or remove stream ${jobToStream(job)} to give up all runs`;
       const concern = { kind: 'stopped', subject: `job ${job}`, message: errorText(error), remedy } as const;
-      this.#clearConcerns.set(job, concernsOf(this.#host).raise(concern));
+      this.#clearConcerns.set(job, healthOf(this.#host).raise(concern));
       throw error;
     }
   }
@@ -206,7 +206,7 @@ export class QueueLeaders {
     const { admin, voters } = await this.#host.use(registry);
     // The data directory of a pod may vanish with it. With an external registry, only the option `copies` shows that
     // directories are durable.
-    if (admin === undefined && copiesOf(this.#host) === undefined) return undefined;
+    if (admin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
     const wanted = admin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;
     if (!calls.isRunning || calls.listServers().length < wanted) return undefined;

@@ -3,7 +3,7 @@ import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { writeBackup } from '../backup-folder.js';
 import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { listNames } from '../../../host/concerns.js';
 
 const lookEveryMs = 250;
@@ -14,7 +14,7 @@ const inFlightMs = 1000;
 type Conditions = ReadonlyMap<string, NodeCondition>;
 
 /** Implements `scalebus backup`. */
-export async function backUp(work: GuestWork, folder: string): Promise<void> {
+export async function backUp(work: GuestCommandRuntime, folder: string): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const conditions = await waitForMembers(work);
   const nodes = findNodesWithData(work, conditions);
@@ -41,7 +41,7 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
  * its registry could not elect a leader. A missing minority only causes a note.
  */
 async function findMissingMajority(
-  { guest, terminal }: GuestWork,
+  { guest, terminal }: GuestCommandRuntime,
   conditions: Conditions,
 ): Promise<string | undefined> {
   const all = [...conditions.values()];
@@ -75,7 +75,7 @@ function findRecordedMs(conditions: Conditions): number | undefined {
   return Math.floor(Math.min(...storing.map(({ wallMs }) => wallMs))) - inFlightMs;
 }
 
-function findNodesWithData(work: GuestWork, conditions: Conditions): readonly string[] {
+function findNodesWithData(work: GuestCommandRuntime, conditions: Conditions): readonly string[] {
   const nodes: string[] = [];
   for (const [node, { storage, slots }] of conditions) {
     if (storage === 'folder') nodes.push(node);
@@ -90,7 +90,7 @@ function findNodesWithData(work: GuestWork, conditions: Conditions): readonly st
  * Polls until all members respond and no data waits for an absent node, or until the timeout. Gossip announces a new
  * member before there is a link to it, a busy member can be suspect briefly, and a failover takes some seconds.
  */
-async function waitForMembers(work: GuestWork): Promise<Conditions> {
+async function waitForMembers(work: GuestCommandRuntime): Promise<Conditions> {
   const { guest, terminal, pause, timeoutMs } = work;
   const untilMs = terminal.clock.now() + timeoutMs;
   // A member that leaves during the wait stays in this map, so that the backup does not silently omit it.
@@ -108,7 +108,7 @@ async function waitForMembers(work: GuestWork): Promise<Conditions> {
 }
 
 async function askMembers(
-  { guest, terminal }: GuestWork,
+  { guest, terminal }: GuestCommandRuntime,
   statuses: ReadonlyMap<string, string>,
   untilMs: number,
 ): Promise<Conditions | ClusterError> {

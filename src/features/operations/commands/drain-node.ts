@@ -5,7 +5,7 @@ import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js
 import { askCondition } from '../legacy-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
 import { operate, operationsContract } from '../operations-contract.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.js';
 
 const stopMaxMs = 120_000;
@@ -15,7 +15,7 @@ const checkEveryMs = 500;
 const settleMs = 5000;
 
 /** Implements `scalebus drain`. Resolves when the node has left the cluster. */
-export async function drainNode(work: GuestWork, name: string, waitMs: number): Promise<void> {
+export async function drainNode(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
   const { guest, print } = work;
   const member = (await guest.members()).find((one) => one.name === name);
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
@@ -37,7 +37,7 @@ export async function drainNode(work: GuestWork, name: string, waitMs: number): 
  * Warns if the drain has left data without replicas. A node stops even if its handover has timed out, and only the
  * other nodes can show that afterwards.
  */
-async function warnIfUnsettled({ guest, pause, terminal }: GuestWork, name: string): Promise<void> {
+async function warnIfUnsettled({ guest, pause, terminal }: GuestCommandRuntime, name: string): Promise<void> {
   const advice = 'keep its data directory, and stop no other node until you have checked scalebus status';
   try {
     let unsettled = await findUnsettled(guest, name);
@@ -72,7 +72,7 @@ async function findUnsettled(guest: GuestNode, drained: string): Promise<readonl
  * Waits until the node offers the operations service. Gossip announces a new member before its link has delivered its
  * services.
  */
-async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string): Promise<void> {
+async function awaitService({ guest, pause, timeoutMs }: GuestCommandRuntime, name: string): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += askEveryMs) {
     if ((await guest.instances(operationsContract.name)).some(({ node }) => node === name)) return;
     if (waitedMs >= timeoutMs) {
@@ -82,7 +82,7 @@ async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string
   }
 }
 
-async function requestDrain(work: GuestWork, name: string, waitMs: number): Promise<void> {
+async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
   const clock = new NodeClock();
   const untilMs = clock.now() + waitMs;
   const leftMs = (): number => untilMs - clock.now();
@@ -93,7 +93,11 @@ async function requestDrain(work: GuestWork, name: string, waitMs: number): Prom
 }
 
 /** Settles like `drained`. Until then, it prints what the node is waiting for whenever that changes. */
-async function explainWait({ guest, terminal }: GuestWork, name: string, drained: Promise<void>): Promise<void> {
+async function explainWait(
+  { guest, terminal }: GuestCommandRuntime,
+  name: string,
+  drained: Promise<void>,
+): Promise<void> {
   const clock = new NodeClock();
   let said = '';
   while (!(await endsInTime(clock, lookEveryMs, drained))) {

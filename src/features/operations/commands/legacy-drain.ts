@@ -2,7 +2,7 @@
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { askCondition } from '../legacy-condition.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 
 const checkEveryMs = 500;
 
@@ -11,7 +11,7 @@ const checkEveryMs = 500;
  * list streams, the node runs its own checks.
  */
 export async function misjudgesPartitions(
-  { guest, pause }: GuestWork,
+  { guest, pause }: GuestCommandRuntime,
   name: string,
   leftMs: () => number,
 ): Promise<boolean> {
@@ -28,7 +28,7 @@ export async function misjudgesPartitions(
 
 /** Runs the checks of a drain on behalf of the node. `describeWait` returns an empty string when the node may stop. */
 export async function awaitSafeStop(
-  { pause, terminal }: GuestWork,
+  { pause, terminal }: GuestCommandRuntime,
   name: string,
   leftMs: () => number,
   describeWait: () => Promise<string>,

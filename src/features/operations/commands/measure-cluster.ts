@@ -2,12 +2,12 @@ import { ClusterError } from '../../../base/errors.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { sendMqttLoad } from '../mqtt-load.js';
 import { type LoadRequest, type LoadResult, operate, operationsContract } from '../operations-contract.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 
 /** Implements `scalebus bench`. It measures each kind of work with one message in flight, and with many. */
 export async function measureCluster(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   targets: { readonly to?: string; readonly mqtt?: string },
   given: Omit<LoadRequest, 'kind' | 'to'>,
 ): Promise<void> {
@@ -39,7 +39,7 @@ export async function measureCluster(
 }
 
 function show(
-  { print }: GuestWork,
+  { print }: GuestCommandRuntime,
   row: LoadResult & Omit<LoadRequest, 'kind'> & { readonly kind: string; readonly from: string },
 ): void {
   const { kind, from, to, inFlight, perSecond, medianMs, p99Ms } = row;

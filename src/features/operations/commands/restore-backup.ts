@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { addressToText, findAddress } from '../../../base/address.js';
 import { ClusterError } from '../../../base/errors.js';
 import { silentLogger } from '../../../base/logger.js';
-import { restoredLabelStart } from '../../../base/restored-label.js';
-import type { Work } from '../../../host/commands/command.js';
+import { restoredLabelPrefix } from '../../../base/restored-label.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { readPairs } from '../../../host/commands/read-pairs.js';
 import { listNames } from '../../../host/concerns.js';
 import { writeRestoreNote } from '../../../host/restore-note.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
-import { openFolderAt } from '../../../io/nodejs/node-storage.js';
-import type { DataFolder } from '../../../io/storage/data-folder.js';
+import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.js';
+import type { DataDirectory } from '../../../io/storage/data-folder.js';
 import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.js';
 import { type NamedVoter, readSavedRegistry, restoreRegistry } from '../../../state/registry/api/restore-registry.js';
 import { writeNewFolder } from '../backup-folder.js';
@@ -34,7 +34,7 @@ interface Prepared {
   readonly brokerSlots: number | undefined;
 }
 
-type Folders = ReadonlyMap<string, DataFolder>;
+type Folders = ReadonlyMap<string, DataDirectory>;
 
 /**
  * The address of a `--single` restore. It is not the default port, so that the copy can run next to an original node,
@@ -48,7 +48,7 @@ const singleAddress = '127.0.0.1:7900';
 const checkedFiles = /^(?:scalebus\.json$|logs\/(?:%24state|registry-\d+)\/)/;
 
 /** Implements `scalebus restore`. */
-export async function restoreBackup(work: Work, request: RestoreRequest): Promise<void> {
+export async function restoreBackup(work: CommandRuntime, request: RestoreRequest): Promise<void> {
   const { folder, voter = [], single } = request;
   if (single && voter.length > 0) throw new ClusterError('invalid-options', 'give only one of --single and --voter');
   if (folder === undefined && (single || voter.length > 0)) {
@@ -60,7 +60,7 @@ export async function restoreBackup(work: Work, request: RestoreRequest): Promis
   return single ? restoreSingle(work, backup, folder) : restoreCluster(work, backup, folder, toVoters(voter, backup));
 }
 
-async function checkBackup({ print }: Work, backup: Backup): Promise<void> {
+async function checkBackup({ print }: CommandRuntime, backup: Backup): Promise<void> {
   const { nodes } = backup;
   const scratch = await mkdtemp(join(tmpdir(), 'scalebus-restore-'));
   try {
@@ -74,7 +74,7 @@ async function checkBackup({ print }: Work, backup: Backup): Promise<void> {
 }
 
 async function restoreCluster(
-  work: Work,
+  work: CommandRuntime,
   backup: Backup,
   folder: string,
   wanted: readonly NamedVoter[],
@@ -97,7 +97,7 @@ async function restoreCluster(
  * Restores a backup as an isolated cluster on this machine. Strict data needs two replicas, and no single directory of
  * a larger cluster has all data. So each directory gets its own process, and none is converted.
  */
-async function restoreSingle({ print, terminal }: Work, backup: Backup, folder: string): Promise<void> {
+async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup, folder: string): Promise<void> {
   const { nodes } = backup;
   const label = await writeNewFolder(folder, async (draft) => {
     const placeOf = (node: string): string => join(draft, 'data', String(nodes.indexOf(node) + 1));
@@ -148,7 +148,7 @@ async function prepare(
   wanted: readonly NamedVoter[],
 ): Promise<Prepared> {
   await backup.copy(({ node, path }) => join(placeOf(node), path));
-  const label = restoredLabelStart + createId();
+  const label = restoredLabelPrefix + createId();
   return withFolders(backup.nodes, placeOf, async (folders) => {
     const saved = await readSavedRegistry(folders);
     const registry = saved && wanted.length > 0 ? { ...saved, voters: wanted } : saved;
@@ -170,10 +170,10 @@ async function withFolders<Result>(
   use: (folders: Folders) => Promise<Result>,
 ): Promise<Result> {
   const parts = { clock: holdProcess(new NodeClock()), logger: silentLogger, metrics: noMetrics };
-  const folders = new Map<string, DataFolder>();
+  const folders = new Map<string, DataDirectory>();
   try {
     for (const nodeName of nodes) {
-      const folder = await openFolderAt(placeOf(nodeName), { ...parts, nodeName });
+      const folder = await openDataDirectoryAt(placeOf(nodeName), { ...parts, nodeName });
       folders.set(nodeName, folder);
       if (folder.loss !== undefined) {
         throw new ClusterError('damaged', `the state of ${nodeName} is damaged: ${folder.loss}`);

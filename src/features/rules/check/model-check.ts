@@ -3,7 +3,7 @@ import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { segmentToText } from '../../../base/topic.js';
 import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.js';
-import type { ReportFault, TextPlace } from '../../../expression/api.js';
+import type { ReportError, SourcePosition } from '../../../expression/api.js';
 import { suggestName } from '../../../config/similar-names.js';
 import { findChild, itemsOf, pairsOf, placeIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 
@@ -20,7 +20,7 @@ const commandSteps = 25;
 /** Returns an error message for the first name in a valid rule that is missing from the model of its product. */
 export function* findMisfit(text: string, findModel: FindModel): Sliced<string | undefined> {
   let misfit: string | undefined;
-  const report: ReportFault = (_place, expected, found) => void (misfit ??= `expected ${expected}, found ${found}`);
+  const report: ReportError = (_place, expected, found) => void (misfit ??= `expected ${expected}, found ${found}`);
   for (const document of parseYaml(text)) {
     const { contents } = document.tree;
     if (contents !== null) yield* new ModelCheck(findModel, document, report).check(contents);
@@ -32,12 +32,12 @@ export function* findMisfit(text: string, findModel: FindModel): Sliced<string |
 export class ModelCheck {
   readonly #findModel: FindModel;
   readonly #document: YamlDocument;
-  readonly #report: ReportFault;
+  readonly #report: ReportError;
   readonly #isFull = countSteps(stepsPerSlice);
   /** The work spent on searching for name suggestions since `#isFull` was last called. */
   #searched = 0;
 
-  constructor(findModel: FindModel, document: YamlDocument, report: ReportFault) {
+  constructor(findModel: FindModel, document: YamlDocument, report: ReportError) {
     this.#findModel = findModel;
     this.#document = document;
     this.#report = report;
@@ -128,11 +128,11 @@ export class ModelCheck {
     }
   }
 
-  #place(node: ParsedNode | undefined): TextPlace {
+  #place(node: ParsedNode | undefined): SourcePosition {
     return this.#document.placeAt(node?.range[0] ?? 0);
   }
 
-  #expect(place: TextPlace, what: string, name: string, known: object | undefined): void {
+  #expect(place: SourcePosition, what: string, name: string, known: object | undefined): void {
     if (known === undefined || Object.hasOwn(known, name)) return;
     const names = Object.keys(known);
     this.#searched += commandSteps + names.length;

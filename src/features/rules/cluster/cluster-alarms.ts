@@ -5,7 +5,7 @@ import { findText, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { ask } from '../../../host/operations/ask-nodes.js';
+import { callWire } from '../../../host/operations/ask-nodes.js';
 import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
 import { type AlarmWish, peersContract } from './peers-contract.js';
 
@@ -36,9 +36,9 @@ const movingPauses: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
   return {
     ...activeAlarms(node),
-    mute: (request) => ask(node.rpc, muteWire, request, {}),
-    unmute: (id) => ask(node.rpc, unmuteWire, { id }, {}),
-    mutes: () => ask(node.rpc, mutesWire, {}, {}),
+    mute: (request) => callWire(node.rpc, muteWire, request, {}),
+    unmute: (id) => callWire(node.rpc, unmuteWire, { id }, {}),
+    mutes: () => callWire(node.rpc, mutesWire, {}, {}),
   };
 }
 

@@ -4,7 +4,7 @@ import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
 import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.js';
-import { copiesOf } from '../../../host/copies.js';
+import { replicationFactorOf } from '../../../host/copies.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
@@ -15,7 +15,7 @@ import { nodeFactsOf } from './node-facts.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/concerns.js';
 import { lagsOf } from '../../../host/lags.js';
 import { perNode } from '../../../host/host-of.js';
 import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.js';
@@ -90,7 +90,7 @@ export async function startRunner(
     services: actionServicesOf(node),
     sinks: nodeSinksOf(node),
     isPlain: durablePublisherOf(node) === undefined,
-    isStrict: copiesOf(node) !== undefined,
+    isStrict: replicationFactorOf(node) !== undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
@@ -105,7 +105,7 @@ export async function startRunner(
         void outsideCalls(() => logRuleFailure(node, device, text)).catch((error: unknown) =>
           parts.logger.debug('the failure of a rule was not logged at its device', { device, error }),
         ),
-      concerns: concernsOf(node),
+      concerns: healthOf(node),
       queues: receiversOf(node),
       ...ownHost,
     },

@@ -1,8 +1,8 @@
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { parseJson } from '../../../base/parse-json.js';
 import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import { isTextAnswer } from '../../../io/http-client/answer-text.js';
-import { type HttpAnswer as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { isTextResponse } from '../../../io/http-client/answer-text.js';
+import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';
 
@@ -19,7 +19,7 @@ export async function sendHttp(
     const { status, bytes, contentType, retryAfter } = answer;
     const pause = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
     // The body of a failed request goes into an error message, and secrets can be masked only in a string.
-    const isBinary = status < 300 && !isTextAnswer(bytes, contentType);
+    const isBinary = status < 300 && !isTextResponse(bytes, contentType);
     return { status, body: isBinary ? new Uint8Array(bytes) : readBody(answer), ...pause };
   } catch (error) {
     if (error instanceof ClusterError) throw error;

@@ -1,8 +1,8 @@
-import { usualRuleBytes } from '../../../cluster/access/tenant.js';
+import { defaultRuleBytes } from '../../../cluster/access/tenant.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { onGrid } from '../../../base/time/grid.js';
 import { Budget } from '../../../expression/budget.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/concerns.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
@@ -42,7 +42,7 @@ export function limitTenantMemory(node: HostNode, tenant: string): () => void {
 
 function startWatch({ parts }: HostNode, tenant: string): () => void {
   const quota = TenantQuota.of(Budget.of(parts.clock, tenant));
-  quota.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? usualRuleBytes;
+  quota.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? defaultRuleBytes;
   const unlisten = parts.access.whenTenants(() =>
     quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );
@@ -59,7 +59,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   };
   const cancelLook = onGrid(parts.clock, lookMs, warn);
   const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
-  const removeCheck = concernsOf({ parts }).addCheck(() => [
+  const removeCheck = healthOf({ parts }).addCheck(() => [
     ...findStuckTargets(parts.clock, tenant),
     ...tenantRequestsOf(parts.clock).findWarnings(tenant),
   ]);

@@ -4,7 +4,7 @@ import { timeToText } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import { faultsToError } from '../rule-fault.js';
 import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../trial/past-answers.js';
@@ -33,7 +33,7 @@ const commandDeadlineMs = 600_000;
  * did not reach its end.
  */
 export async function runPast(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   wire: typeof tryPastWire | typeof fillWire,
   input: PastInput,
 ): Promise<void> {

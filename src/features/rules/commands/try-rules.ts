@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { findDoubts } from '../../../config/doubtful-texts.js';
+import { findYamlWarnings } from '../../../config/doubtful-texts.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { silentLogger } from '../../../base/logger.js';
 import { parseJson } from '../../../base/parse-json.js';
@@ -13,7 +13,7 @@ import { runTrial, type TrialEnd } from '../trial/rule-trial.js';
 import { readTrialDevices } from '../trial/trial-devices.js';
 import { readTrialEvent } from '../trial/trial-event.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { activityToLine, countersToText } from './rule-lines.js';
 
 /** The arguments of `scalebus rule try`. */
@@ -31,7 +31,7 @@ export interface TrialInput {
  * event of a rule is missing a field that it needs.
  */
 export async function tryRules(
-  work: Work,
+  work: CommandRuntime,
   input: TrialInput,
   language: Parameters<typeof runTrial>[0]['language'],
 ): Promise<void> {
@@ -40,7 +40,7 @@ export async function tryRules(
   const sources = await Promise.all(
     files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
   );
-  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
+  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
   const end = await runTrial({
     sources,
     language,
@@ -68,12 +68,12 @@ export async function tryRules(
   printEnd(work, end);
 }
 
-function printActivity({ print }: Work, activity: RuleActivity): void {
+function printActivity({ print }: CommandRuntime, activity: RuleActivity): void {
   // Print no line for a successful step, because its output already shows that.
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
-function printEnd({ print, terminal }: Work, { faults, rules, lacking }: TrialEnd): void {
+function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking }: TrialEnd): void {
   if (faults.length > 0) throw faultsToError(faults);
   for (const rule of rules) {
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];

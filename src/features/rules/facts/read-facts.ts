@@ -1,6 +1,6 @@
 import type { TopicPattern } from '../../../base/topic.js';
-import type { ReportFault, TextPlace } from '../../../expression/api.js';
-import type { OfferedFacts } from '../../../expression/expression-compiler.js';
+import type { ReportError, SourcePosition } from '../../../expression/api.js';
+import type { OfferedAttributes } from '../../../expression/expression-compiler.js';
 import { factTypes, findReportPattern } from './fact-names.js';
 
 /** The device attributes that a rule reads. */
@@ -14,15 +14,15 @@ export interface FactsPlan {
 const noFacts: FactsPlan = { names: [], reports: [] };
 
 /** Collects the device attributes that the expressions of one rule use. */
-export class FactsReader implements OfferedFacts {
+export class FactsReader implements OfferedAttributes {
   readonly types = factTypes;
-  readonly used: Map<string, TextPlace> = new Map();
+  readonly used: Map<string, SourcePosition> = new Map();
 
   /**
    * Call it after all expressions have been compiled. A name in `stepNames` is an error if it is also used as an
    * attribute, because the step's result would shadow it.
    */
-  finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportFault): FactsPlan {
+  finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportError): FactsPlan {
     if (this.used.size === 0) return noFacts;
     const reports = patterns.map((pattern) => findReportPattern(pattern));
     const hasDevices = reports.length > 0 && !reports.includes(undefined);

@@ -2,7 +2,7 @@ import { isMap, isScalar, isSeq, type ParsedNode } from 'yaml';
 import { expectedOf } from '../../../config/faults.js';
 import {
   type Field,
-  type FieldFault,
+  type FieldError,
   type Group,
   holdsSecret,
   type Resolved,
@@ -11,11 +11,11 @@ import {
 } from '../../../config/field.js';
 import { choice, count, duration, fields } from '../../../config/kinds.js';
 import { readValue } from '../../../config/read.js';
-import { findMeant, findSpelling, suggestName } from '../../../config/similar-names.js';
+import { findSimilarName, findSpelling, suggestName } from '../../../config/similar-names.js';
 import { durationToText } from '../../../config/units.js';
 import type { YamlDocument } from '../../../config/yaml.js';
 import { matchesPattern, topicToSegments } from '../../../base/topic.js';
-import type { PlacedText, ReportFault, TextPlace } from '../../../expression/api.js';
+import type { SourceText, ReportError, SourcePosition } from '../../../expression/api.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { TemplateCompiler } from '../../../expression/template-compiler.js';
 import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
@@ -44,7 +44,7 @@ export interface TenantReach {
 /** The context that all fields of one rule share. */
 export interface FieldScope {
   readonly document: YamlDocument;
-  readonly report: ReportFault;
+  readonly report: ReportError;
   readonly expressions: ExpressionCompiler;
   /** The valid patterns of `from`, as they were written. */
   readonly patterns: readonly string[];
@@ -150,7 +150,7 @@ export class FileField implements RuleField {
    * Returns the field as a string with its source positions. A number or a word such as `true` is taken as it is
    * written, because an expression may look like that.
    */
-  placed(what: string, takesFile = false): PlacedText | undefined {
+  placed(what: string, takesFile = false): SourceText | undefined {
     const { node, scope } = this;
     if (node?.tag === '!file' && !takesFile) {
       scope.report(placeOfTag(scope.document, node), '!file only for a table or a secret', 'the YAML tag !file');
@@ -256,7 +256,7 @@ export class FileField implements RuleField {
     else this.scope.report(this.#place, expected, found);
   }
 
-  get #place(): TextPlace {
+  get #place(): SourcePosition {
     return this.scope.document.placeAt(this.#spot.offset);
   }
 
@@ -269,7 +269,7 @@ export class FileField implements RuleField {
     const { node, needsUnit = false } = this.#spot;
     const what = form.kind === 'duration' && node !== undefined ? `${given} (${describeTimes(form)})` : given;
     if (this.placed(what) !== undefined && isScalar(node)) {
-      const faults: FieldFault[] = [];
+      const faults: FieldError[] = [];
       const options = { from: 'file' } as const;
       const value = readValue(declared, {
         value: node.value,
@@ -286,12 +286,12 @@ export class FileField implements RuleField {
     return form.kind === 'boolean' ? false : form.kind === 'duration' ? standInMs : 1;
   }
 
-  #compile<T>(what: string, compile: (text: PlacedText) => T | undefined): T | undefined {
+  #compile<T>(what: string, compile: (text: SourceText) => T | undefined): T | undefined {
     const text = this.placed(what);
     return text === undefined ? undefined : compile(text);
   }
 
-  #compileTopic(placed: PlacedText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
+  #compileTopic(placed: SourceText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
     const { text } = placed;
     const topic = this.templates.compileTopic(placed);
     if (topic === undefined || text.includes('{')) return topic;
@@ -353,7 +353,7 @@ function isCompiled(form: object): form is Compiled {
  */
 function describeName(given: string, known: readonly string[], mayBeSecret: boolean): string {
   if (given.includes(':')) return 'a colon without a space after it';
-  const isHidden = mayBeSecret && findMeant(given, known) === undefined;
+  const isHidden = mayBeSecret && findSimilarName(given, known) === undefined;
   return isHidden ? 'an unknown name without a value; put a string with a comma in quotes' : suggestName(given, known);
 }
 

@@ -3,7 +3,7 @@ import { hashText } from '../../../base/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
-import { findMissingField, findResult, type UnknownIf } from '../../../expression/missing-fields.js';
+import { findMissingField, tryEvaluate, type UnknownIf } from '../../../expression/missing-fields.js';
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
@@ -193,7 +193,7 @@ export class PlanReader {
     const evaluated = this.#skipMissing(where, 'failing');
     return {
       where: alarm.ifMissing === 'evaluate' ? evaluated : this.#skipMissing(where, 'missing'),
-      evaluatedWhere: evaluated && ((message) => findResult(evaluated, message)),
+      evaluatedWhere: evaluated && ((message) => tryEvaluate(evaluated, message)),
     };
   }
 

@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { hasFields } from '../../../base/value-paths.js';
 import {
-  findResult,
+  tryEvaluate,
   type PartialCondition,
   testsPresence,
   type UnknownIf,
@@ -46,7 +46,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, sources.roots, mode));
   const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, whole, 'failing');
-    return condition && ((message) => findResult(condition, message));
+    return condition && ((message) => tryEvaluate(condition, message));
   };
   const texts = [raiseText, clearText, where].filter((text) => text !== '');
   const lacks = texts.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));

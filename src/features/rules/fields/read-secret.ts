@@ -1,6 +1,6 @@
 import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.js';
 import { errorText } from '../../../base/errors.js';
-import type { PlacedText } from '../../../expression/api.js';
+import type { SourceText } from '../../../expression/api.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { FileField } from './file-field.js';
 
@@ -104,7 +104,7 @@ function readPlain(field: FileField, text: string): readonly SecretPart[] {
  * Compiles a template with secrets. `${device}` is a dollar sign followed by an expression, so `${NAME}` is a secret
  * only if no variable has that name.
  */
-function readTemplate(field: FileField, placed: PlacedText, escape: (text: string) => string): SecretText {
+function readTemplate(field: FileField, placed: SourceText, escape: (text: string) => string): SecretText {
   const written: (string | NamedSecret)[] = [];
   const parts: (RuleValue<string> | NamedSecret)[] = [];
   let done = 0;

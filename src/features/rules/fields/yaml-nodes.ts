@@ -2,7 +2,7 @@ import { isAlias, isMap, isScalar, isSeq, type ParsedNode, Scalar } from 'yaml';
 import { mayHoldSecret } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import type { YamlDocument } from '../../../config/yaml.js';
-import type { TextPlace } from '../../../expression/api.js';
+import type { SourcePosition } from '../../../expression/api.js';
 
 /** Returns the entries of a map, or an empty list for any other node. */
 export function pairsOf(node: ParsedNode | null | undefined): readonly (readonly [string, ParsedNode])[] {
@@ -44,7 +44,7 @@ export function textOf(node: ParsedNode | undefined): string {
  * Maps `offset` in the string of a node to a position in the document. The result is exact unless an escape sequence
  * precedes the offset.
  */
-export function placeIn(document: YamlDocument, node: ParsedNode, text: string, offset: number): TextPlace {
+export function placeIn(document: YamlDocument, node: ParsedNode, text: string, offset: number): SourcePosition {
   const [begin] = node.range;
   const type = isScalar(node) ? node.type : undefined;
   const start = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE ? begin + 1 : begin;
@@ -62,7 +62,7 @@ export function placeIn(document: YamlDocument, node: ParsedNode, text: string, 
 }
 
 /** Returns the position of the YAML tag of a node. */
-export function placeOfTag(document: YamlDocument, node: ParsedNode): TextPlace {
+export function placeOfTag(document: YamlDocument, node: ParsedNode): SourcePosition {
   return document.placeAt(document.text.lastIndexOf('!', node.range[0]));
 }
 

@@ -4,8 +4,8 @@ import { textToTime } from '../../../base/date-text.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { toOwnName } from '../../../base/tenant-names.js';
-import type { Work } from '../../../host/commands/command.js';
-import { flag, optional, required, whole } from '../../../host/operations/inputs.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
+import { flag, optional, required, nonNegativeInteger } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import type { OperationRequest } from '../../../host/operations/operation-request.js';
 import { readName } from '../../../host/operations/tenant-call.js';
@@ -31,8 +31,8 @@ export const muteOperations = [
     summary: 'mute alarms for a maintenance window',
     input: fields({
       ...target,
-      fromMs: optional('when it begins, in milliseconds since 1970; now by default', whole),
-      untilMs: optional('when it ends, in place of for', whole),
+      fromMs: optional('when it begins, in milliseconds since 1970; now by default', nonNegativeInteger),
+      untilMs: optional('when it ends, in place of for', nonNegativeInteger),
       forMs: optional('how long, such as 2h', duration()),
       note,
     }),
@@ -145,7 +145,7 @@ function readDate(name: string, text: string | undefined): number | undefined {
   throw new ClusterError('invalid-options', `--${name} needs a date, such as 2030-01-31T22:00:00Z`);
 }
 
-function printChange({ print, terminal }: Work, change: MuteChange): void {
+function printChange({ print, terminal }: CommandRuntime, change: MuteChange): void {
   print(change, muteToLine(change));
   if (change.missing.length > 0) {
     terminal.note(`${change.missing.join(', ')} did not answer, and will learn of it later`);

@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import { endsInTime } from '../../../base/time/waiting.js';
 import { dueNowMs } from '../../../base/time/cautious-time.js';
-import { byMethod, findLacking } from '../../../host/capabilities.js';
+import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
 import { GossipedMap } from '../../../host/gossiped-map.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
@@ -132,7 +132,7 @@ export class SharedMutes {
     const bytes = hostOf(this.#node).environment.secrets.randomBytes(6);
     const mute = readMute(request, Array.from(bytes, (one) => one.toString(16).padStart(2, '0')).join(''), this.#nowMs);
     const instances = this.#node.rpc.instances(peersContract.name);
-    const old = findLacking(instances, byMethod('tellMutes'));
+    const old = findMissingCapability(instances, byMethod('tellMutes'));
     if (old.length > 0) {
       const why = `${old.join(', ')} would not mute its alarms: update all nodes with rules first`;
       throw new ClusterError('incompatible', why, { ran: false });

@@ -6,7 +6,7 @@ import { hashText } from '../../../base/hash.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { Alarm as Timer } from '../../../base/time/alarm.js';
 import { endsInTime } from '../../../base/time/waiting.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import { hasDirectory, readWholeInfo } from '../../devices/api/device-facts.js';
@@ -63,7 +63,7 @@ export class RunningReceiver {
       kind: 'receiver',
       clock,
       logger,
-      concerns: concernsOf(host),
+      concerns: healthOf(host),
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
       textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
       expired: (count) => logger.warn(givenUp, { receiver: parts.name, count }),

@@ -2,7 +2,7 @@ import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { endTurnWith, type Sliced } from '../../../base/time/slices.js';
-import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/work-meter.js';
+import type { KnownResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.js';
 import { NodeTurn, turnSteps } from './node-turn.js';
 import { packResult } from './pack-result.js';
 
@@ -33,9 +33,9 @@ export interface Repeatable<First, Second, Result> {
 
 /** The result of an attempt that ran out of steps. */
 class Paused {
-  readonly unfinished: Unfinished | undefined;
+  readonly unfinished: UnfinishedEvaluation | undefined;
 
-  constructor(unfinished: Unfinished | undefined) {
+  constructor(unfinished: UnfinishedEvaluation | undefined) {
     this.unfinished = unfinished;
   }
 }

@@ -3,7 +3,7 @@ import type { OrderedValues } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
@@ -58,7 +58,7 @@ export interface RuleHost {
    */
   readonly queues?: QueueHost;
   /** The health warnings of the node. If undefined, a full rule only logs. */
-  readonly concerns?: Pick<Concerns, 'raise' | 'addCheck'>;
+  readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
 }
 
 /** Provides the devices whose reports match topic patterns. Device names are cluster-wide. */

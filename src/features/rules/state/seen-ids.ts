@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.js';
-import { doubtMs } from '../../../base/time/cautious-time.js';
+import { uncertaintyMs } from '../../../base/time/cautious-time.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
@@ -93,7 +93,7 @@ export class SeenIds {
   #isOld(batch: Batch, nowMs: number): boolean {
     const atMs = Math.max(batch.atMs, this.#agesFromMs ?? nowMs);
     const overMs = nowMs - atMs - keepMs;
-    return overMs > 0 && (this.#clock === undefined || overMs > doubtMs(this.#clock, atMs));
+    return overMs > 0 && (this.#clock === undefined || overMs > uncertaintyMs(this.#clock, atMs));
   }
 
   #count({ ids }: Batch, sign: 1 | -1): void {

@@ -3,7 +3,7 @@ import type { Shape } from '../../../config/field.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';
-import { writeAnswerJson } from '../../../io/codec/json-writer.js';
+import { writeResponseJson } from '../../../io/codec/json-writer.js';
 import type { HttpAnswer } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
@@ -115,7 +115,7 @@ async function encodeBody(
   if (value === undefined) return { body: undefined, headers: {} };
   if (typeof value === 'string') return { body: value, headers: { 'content-type': 'text/plain; charset=utf-8' } };
   if (value instanceof Uint8Array) return { body: value, headers: { 'content-type': 'application/octet-stream' } };
-  return { body: await writeAnswerJson(clock, value), headers: { 'content-type': 'application/json' } };
+  return { body: await writeResponseJson(clock, value), headers: { 'content-type': 'application/json' } };
 }
 
 /** Reads the URL. The host must not contain expressions, so that no device can choose where a request goes. */

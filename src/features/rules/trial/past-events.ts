@@ -3,12 +3,12 @@ import type { CancelToken } from '../../../base/cancel.js';
 import { ClusterError } from '../../../base/errors.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
-import { toClusterName, toOwnText } from '../../../base/tenant-names.js';
+import { toClusterName, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import { TimerQueue } from '../../../base/time/timer-queue.js';
 import { matchesPattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
 import { hasFields } from '../../../base/value-paths.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { ask, follow, nodesOf } from '../../../host/operations/ask-nodes.js';
+import { callWire, follow, nodesOf } from '../../../host/operations/ask-nodes.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { readWholeInfo } from '../../devices/api/device-facts.js';
@@ -139,7 +139,7 @@ export class PastEvents {
     const runs: Run[] = [];
     let bytes = 0;
     for await (const { items, notes = [] } of this.#eachBatch(from, to)) {
-      for (const text of notes) note(tenant === undefined ? text : toOwnText(tenant, text));
+      for (const text of notes) note(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
       let run = runs.at(-1);
       for (const item of items) {
         if (run?.name !== item.device || item.timeMs < (run.items.at(-1)?.timeMs ?? 0)) {
@@ -163,7 +163,7 @@ export class PastEvents {
     for (const filter of this.#filters) {
       const question = { ...filter, from, to, ...withoutUndefined({ scope, tenant }) };
       const readPage = (after?: string) =>
-        ask(
+        callWire(
           rpc,
           historyWires.entries,
           { ...question, kinds, limit: 5000, ...withoutUndefined({ after }) },

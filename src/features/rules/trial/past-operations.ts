@@ -2,7 +2,7 @@ import { duration, fields, list } from '../../../config/kinds.js';
 import { toClusterName } from '../../../base/tenant-names.js';
 import { defineCommand } from '../../../host/commands/command.js';
 import { anyText, flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
-import type { RightHolder } from '../../../host/operations/operation-request.js';
+import type { PermissionHolder } from '../../../host/operations/operation-request.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { type TenantCall, unchanged } from '../../../host/operations/tenant-call.js';
 import type { PastRequest, PastResult } from './past-answers.js';
@@ -77,7 +77,7 @@ export const pastOperations = [
 /**
  * Checks the caller's permission for devices, and overrides any scope or tenant in the input with the caller's scope.
  */
-function inScope(input: PastRequest, caller: RightHolder, right: 'view' | 'manage'): PastRequest {
+function inScope(input: PastRequest, caller: PermissionHolder, right: 'view' | 'manage'): PastRequest {
   caller.require(right, 'devices');
   return { ...input, scope: caller.deviceScope, tenant: undefined };
 }

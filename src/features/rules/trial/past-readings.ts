@@ -1,9 +1,9 @@
 import { toClusterTopic } from '../../../cluster/access/tenant-bus.js';
 import type { CancelToken } from '../../../base/cancel.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
-import { toOwnText } from '../../../base/tenant-names.js';
+import { stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { ask } from '../../../host/operations/ask-nodes.js';
+import { callWire } from '../../../host/operations/ask-nodes.js';
 import type { HistoryPoint } from '../../history/api.js';
 import { HistoryIntake, historyWires, questionMs } from '../../history/api/past-events.js';
 import { reportEnd } from '../facts/fact-names.js';
@@ -59,7 +59,7 @@ export class PastReadings {
         skipsFaults: true,
         ...withoutUndefined({ scope, tenant }),
       };
-      const { points, faults } = await ask(node.rpc, historyWires.write, input, {
+      const { points, faults } = await callWire(node.rpc, historyWires.write, input, {
         ...toHistoryOptions(node, cancel),
         timeoutMs: questionMs,
       });
@@ -70,6 +70,6 @@ export class PastReadings {
 
   #refuse(why: string): void {
     const { tenant, note } = this.#deps;
-    note(`some readings are left out: ${tenant === undefined ? why : toOwnText(tenant, why)}`);
+    note(`some readings are left out: ${tenant === undefined ? why : stripTenantPrefixes(tenant, why)}`);
   }
 }

@@ -12,7 +12,7 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import { warnedSteps } from '../../../expression/work-meter.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
-import { ask, nodesOf } from '../../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../../host/operations/ask-nodes.js';
 import { readRange } from '../../history/api/past-events.js';
 import { shared } from '../../shared/feature.js';
 import type { RuleNode, RuleStep } from '../api.js';
@@ -118,7 +118,7 @@ class PastCall {
     const able = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
     if (here !== true && able[0] !== undefined && !able.includes(node.name)) {
       const options = { node: able[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
-      return ask(node.rpc, fills ? fillWire : tryPastWire, { ...this.#request, here: true }, options);
+      return callWire(node.rpc, fills ? fillWire : tryPastWire, { ...this.#request, here: true }, options);
     }
     try {
       return { faults: [], run: await (await this.#createTrial(rule, fills ? undefined : info, range)).run() };

@@ -4,17 +4,17 @@
  */
 export class LargePacket {
   readonly #start: Uint8Array;
-  #kept = 0;
-  #left: number;
+  #storedBytes = 0;
+  #remainingBytes: number;
 
   /** `size` is the size of the whole packet. */
   constructor(size: number) {
-    this.#left = size;
+    this.#remainingBytes = size;
     this.#start = new Uint8Array(Math.min(size, startBytesMax));
   }
 
   get isComplete(): boolean {
-    return this.#left === 0;
+    return this.#remainingBytes === 0;
   }
 
   /** The first bytes of the packet: enough for the topic and the packet identifier of a PUBLISH. */
@@ -24,11 +24,11 @@ export class LargePacket {
 
   /** Consumes input. Returns how many of the bytes belong to this packet. */
   push(bytes: Uint8Array): number {
-    const used = Math.min(bytes.length, this.#left);
-    const kept = Math.min(used, this.#start.length - this.#kept);
-    this.#start.set(bytes.subarray(0, kept), this.#kept);
-    this.#kept += kept;
-    this.#left -= used;
+    const used = Math.min(bytes.length, this.#remainingBytes);
+    const stored = Math.min(used, this.#start.length - this.#storedBytes);
+    this.#start.set(bytes.subarray(0, stored), this.#storedBytes);
+    this.#storedBytes += stored;
+    this.#remainingBytes -= used;
     return used;
   }
 }

@@ -56,10 +56,10 @@ export class Message {
 /**
  * Encoding overhead of a user property: its identifier and two lengths. Counting it gives an empty property a cost too.
  */
-const pairBytes = 5;
+const userPropertyOverheadBytes = 5;
 
 function countBytes({ contentType, responseTopic, correlationData, userProperties = [] }: MessageProperties): number {
   let bytes = (contentType?.length ?? 0) + (responseTopic?.length ?? 0) + (correlationData?.length ?? 0);
-  for (const [name, value] of userProperties) bytes += pairBytes + name.length + value.length;
+  for (const [name, value] of userProperties) bytes += userPropertyOverheadBytes + name.length + value.length;
   return bytes;
 }

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { LargePacket } from './large-packet.js';
 
 /** Returned by the packet callback: deliver `more` packets, `wait` until `proceed` is called, or `stop` permanently. */
-export type FrameAnswer = 'more' | 'wait' | 'stop';
+export type FrameAction = 'more' | 'wait' | 'stop';
 
 /**
  * State of the framer after it has consumed input. After `malformed` or `too-large` the framer must not be used again.
@@ -24,14 +24,14 @@ export class PacketFramer {
    * Called with the first bytes of each packet above `bytesMax`, once the rest has been read and discarded. If
    * undefined, such a packet is a `too-large` error.
    */
-  onLarge: ((start: Uint8Array) => FrameAnswer) | undefined;
+  onLarge: ((start: Uint8Array) => FrameAction) | undefined;
   /** The oversized packet that is being skipped, if any. */
   #large: LargePacket | undefined;
   /** Input buffer. The bytes from `#start` to `#end` have not been delivered yet. */
-  #held: Uint8Array = emptyBytes;
+  #buffer: Uint8Array = emptyBytes;
   #start = 0;
   #end = 0;
-  #waits = false;
+  #isWaiting = false;
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
@@ -43,44 +43,44 @@ export class PacketFramer {
   }
 
   /**
-   * Consumes input and calls `take` for each complete packet. The input and the packets are valid only during the call.
+   * Consumes input and calls `onPacket` for each complete packet. The input and the packets are valid only during the call.
    */
-  push(bytes: Uint8Array, take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
+  push(bytes: Uint8Array, onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
     if (this.#large !== undefined) {
       const used = this.#large.push(bytes);
       if (!this.#large.isComplete) return 'more';
       if (this.#endLarge() === 'stop') return 'stopped';
-      return used < bytes.length ? this.push(bytes.subarray(used), take) : this.#state();
+      return used < bytes.length ? this.push(bytes.subarray(used), onPacket) : this.#state();
     }
-    if (this.#waits) {
-      this.#hold(bytes, 0);
+    if (this.#isWaiting) {
+      this.#append(bytes, 0);
       return 'waiting';
     }
     if (this.#start < this.#end) {
-      this.#hold(bytes, 0);
-      return this.#cutHeld(take);
+      this.#append(bytes, 0);
+      return this.#splitBuffered(onPacket);
     }
-    const at = this.#cut(bytes, 0, bytes.length, take);
+    const at = this.#split(bytes, 0, bytes.length, onPacket);
     if (typeof at === 'string') return at;
-    if (at < bytes.length) this.#hold(bytes, at);
+    if (at < bytes.length) this.#append(bytes, at);
     return this.#state();
   }
 
-  /** Continues after `take` returned `wait`. */
-  proceed(take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
-    this.#waits = false;
-    return this.#cutHeld(take);
+  /** Continues after `onPacket` returned `wait`. */
+  proceed(onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
+    this.#isWaiting = false;
+    return this.#splitBuffered(onPacket);
   }
 
   /** Discards the buffered bytes. */
   clear(): void {
-    this.#held = emptyBytes;
+    this.#buffer = emptyBytes;
     this.#start = 0;
     this.#end = 0;
   }
 
-  #cutHeld(take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
-    const at = this.#cut(this.#held, this.#start, this.#end, take);
+  #splitBuffered(onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
+    const at = this.#split(this.#buffer, this.#start, this.#end, onPacket);
     if (typeof at === 'string') return at;
     this.#start = at;
     if (this.#start === this.#end) this.clear();
@@ -88,18 +88,18 @@ export class PacketFramer {
   }
 
   #state(): FrameOutcome {
-    return this.#waits ? 'waiting' : 'more';
+    return this.#isWaiting ? 'waiting' : 'more';
   }
 
   /**
    * Delivers the complete packets in a range. Returns the offset of the first unconsumed byte, or the reason why
    * framing has ended.
    */
-  #cut(
+  #split(
     bytes: Uint8Array,
     start: number,
     end: number,
-    take: (packet: Uint8Array) => FrameAnswer,
+    onPacket: (packet: Uint8Array) => FrameAction,
   ): number | 'stopped' | 'malformed' | 'too-large' {
     let at = start;
     while (at < end) {
@@ -116,34 +116,34 @@ export class PacketFramer {
       }
       if (size > end - at) return at;
       // Avoid allocating a view if the input is exactly one packet.
-      const answer = take(size === bytes.length ? bytes : bytes.subarray(at, at + size));
+      const action = onPacket(size === bytes.length ? bytes : bytes.subarray(at, at + size));
       at += size;
-      if (answer === 'stop') return 'stopped';
-      if (answer === 'wait') {
-        this.#waits = true;
+      if (action === 'stop') return 'stopped';
+      if (action === 'wait') {
+        this.#isWaiting = true;
         return at;
       }
     }
     return at;
   }
 
-  #endLarge(): FrameAnswer {
+  #endLarge(): FrameAction {
     const large = this.#large;
     this.#large = undefined;
     return large === undefined ? 'more' : (this.onLarge?.(large.start) ?? 'stop');
   }
 
-  #hold(bytes: Uint8Array, from: number): void {
+  #append(bytes: Uint8Array, from: number): void {
     const more = bytes.length - from;
     const size = this.#end - this.#start;
-    if (this.#end + more > this.#held.length) {
+    if (this.#end + more > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(size + more, Math.min(size * 2, this.bytesMax + headerBytesMax)));
-      grown.set(this.#held.subarray(this.#start, this.#end));
-      this.#held = grown;
+      grown.set(this.#buffer.subarray(this.#start, this.#end));
+      this.#buffer = grown;
       this.#start = 0;
       this.#end = size;
     }
-    this.#held.set(from === 0 ? bytes : bytes.subarray(from), this.#end);
+    this.#buffer.set(from === 0 ? bytes : bytes.subarray(from), this.#end);
     this.#end += more;
   }
 }

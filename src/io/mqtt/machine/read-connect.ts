@@ -1,7 +1,7 @@
 import type { ByteReader } from '../../../base/bytes.js';
 import { type ConnectPacket, type MqttLevel, noProperties, type WillFields } from './packets.js';
-import { isComplete, isIntact, openBody, readBinary, readText } from './read-fields.js';
-import type { PacketFault } from './read-packet.js';
+import { isComplete, isIntact, openBody, readBinary, readString } from './read-fields.js';
+import type { PacketError } from './read-packet.js';
 import { readProperties } from './read-properties.js';
 
 /**
@@ -10,48 +10,48 @@ import { readProperties } from './read-properties.js';
  */
 export type ConnectResult =
   | ConnectPacket
-  | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketFault | 'version' };
+  | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketError | 'version' };
 
 /** Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). See `openBody` for `lenient`. */
 export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
   if (bytes[0] !== 0x10) return refuse(4, 'malformed');
   const reader = openBody(bytes, lenient);
-  const name = readText(reader);
-  const given = reader.u8();
+  const name = readString(reader);
+  const levelByte = reader.u8();
   if (!isIntact(reader) || (name !== 'MQTT' && name !== 'MQIsdp')) return refuse(4, 'malformed');
-  const level = findLevel(name, given);
+  const level = findLevel(name, levelByte);
   // A client of a later protocol version can be expected to understand an MQTT 5 CONNACK.
-  if (level === undefined) return refuse(name === 'MQTT' && given > 5 && given < 0x80 ? 5 : 4, 'version');
+  if (level === undefined) return refuse(name === 'MQTT' && levelByte > 5 && levelByte < 0x80 ? 5 : 4, 'version');
   const packet = readBody(reader, level);
   if (typeof packet === 'string') return refuse(level, packet);
-  return given === level ? packet : { ...packet, isBridge: true };
+  return levelByte === level ? packet : { ...packet, isBridge: true };
 }
 
-function refuse(level: MqttLevel, fault: PacketFault | 'version'): ConnectResult {
-  return { kind: 'refused', level, fault };
+function refuse(level: MqttLevel, error: PacketError | 'version'): ConnectResult {
+  return { kind: 'refused', level, fault: error };
 }
 
 /**
  * Returns the protocol level, if it is supported. Levels 3 and 4 may have the highest bit set, as mosquitto bridges do.
  */
-function findLevel(name: string, given: number): MqttLevel | undefined {
-  const level = given & 0x7f;
+function findLevel(name: string, levelByte: number): MqttLevel | undefined {
+  const level = levelByte & 0x7f;
   if (name === 'MQIsdp') return level === 3 ? 3 : undefined;
   if (level === 4) return 4;
-  return given === 5 ? 5 : undefined;
+  return levelByte === 5 ? 5 : undefined;
 }
 
-function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketFault {
+function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketError {
   const flags = reader.u8();
   const keepAlive = reader.u16();
   if (!isIntact(reader) || !areFlagsValid(flags, level)) return 'malformed';
   const properties = level === 5 ? readProperties(reader, 'connect') : noProperties;
   if (typeof properties === 'string') return properties;
   if (properties.authData !== undefined && properties.authMethod === undefined) return 'protocol-error';
-  const clientId = readText(reader);
+  const clientId = readString(reader);
   const will = (flags & 4) === 0 ? undefined : readWill(reader, flags, level);
   if (typeof will === 'string') return will;
-  const user = (flags & 0x80) === 0 ? undefined : readText(reader);
+  const user = (flags & 0x80) === 0 ? undefined : readString(reader);
   const password = (flags & 0x40) === 0 ? undefined : readBinary(reader);
   if (!isComplete(reader)) return 'malformed';
   return {
@@ -77,10 +77,10 @@ function areFlagsValid(flags: number, level: MqttLevel): boolean {
   return level === 5 || (flags & 0xc0) !== 0x40;
 }
 
-function readWill(reader: ByteReader, flags: number, level: MqttLevel): WillFields | PacketFault {
+function readWill(reader: ByteReader, flags: number, level: MqttLevel): WillFields | PacketError {
   const properties = level === 5 ? readProperties(reader, 'will') : noProperties;
   if (typeof properties === 'string') return properties;
-  const topic = readText(reader);
+  const topic = readString(reader);
   const payload = readBinary(reader);
   const bits = (flags >> 3) & 3;
   return { topic, payload, qos: bits === 0 ? 0 : bits === 1 ? 1 : 2, retain: (flags & 0x20) !== 0, properties };

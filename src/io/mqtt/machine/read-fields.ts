@@ -41,8 +41,8 @@ export function isComplete(reader: ByteReader): boolean {
  * Reads a string with a two-byte length prefix (MQTT 5, 1.5.4). Unless the reader is lenient, ill-formed UTF-8 or a NUL
  * character sets `reader.ok` to false.
  */
-export function readText(reader: ByteReader): string {
-  return bytesToStrictText(reader.bytes(reader.u16()), reader);
+export function readString(reader: ByteReader): string {
+  return decodeString(reader.bytes(reader.u16()), reader);
 }
 
 /**
@@ -51,26 +51,26 @@ export function readText(reader: ByteReader): string {
  */
 const recentTopics: string[] = Array.from({ length: 4096 }, () => '');
 
-/** Like `readText`, but returns the cached string for a recently seen topic. */
+/** Like `readString`, but returns the cached string for a recently seen topic. */
 export function readTopic(reader: ByteReader): string {
   const bytes = reader.bytes(reader.u16());
-  const place = hashBytes(bytes) & (recentTopics.length - 1);
-  const recent = recentTopics[place] ?? '';
+  const slot = hashBytes(bytes) & (recentTopics.length - 1);
+  const recent = recentTopics[slot] ?? '';
   if (recent.length === bytes.length) {
     let index = 0;
     while (index < bytes.length && recent.charCodeAt(index) === bytes[index]) index += 1;
     if (index === bytes.length) return recent;
   }
-  const topic = bytesToStrictText(bytes, reader);
-  if (topic.length === bytes.length && topic.length <= 128 && !/[\0\ufffd]/.test(topic)) recentTopics[place] = topic;
+  const topic = decodeString(bytes, reader);
+  if (topic.length === bytes.length && topic.length <= 128 && !/[\0\ufffd]/.test(topic)) recentTopics[slot] = topic;
   return topic;
 }
 
-function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
-  if (bytes.length > joinedTextBytes && bytes.length <= shortTextBytes && isPlainAscii(bytes)) {
+function decodeString(bytes: Uint8Array, reader: ByteReader): string {
+  if (bytes.length > concatenatedBytesMax && bytes.length <= shortStringBytesMax && isPlainAscii(bytes)) {
     return String(Reflect.apply(String.fromCharCode, undefined, bytes));
   }
-  if (bytes.length <= joinedTextBytes) {
+  if (bytes.length <= concatenatedBytesMax) {
     let text = '';
     let index = 0;
     for (; index < bytes.length; index += 1) {
@@ -94,12 +94,12 @@ function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
 }
 
 /** ASCII strings up to this length are faster to decode without `TextDecoder`. */
-const shortTextBytes = 40;
+const shortStringBytesMax = 40;
 /**
  * Longest string that is built by appending characters. V8 would store a longer one as a rope, at 32 bytes per
  * character.
  */
-const joinedTextBytes = 12;
+const concatenatedBytesMax = 12;
 
 function isPlainAscii(bytes: Uint8Array): boolean {
   for (let index = 0; index < bytes.length; index += 1) {
@@ -117,7 +117,7 @@ export function isIntact(reader: ByteReader): boolean {
 }
 
 /** Whether bytes are well-formed UTF-8. */
-export function isText(bytes: Uint8Array): boolean {
+export function isUtf8(bytes: Uint8Array): boolean {
   try {
     decoder.decode(bytes);
     return true;
@@ -136,7 +136,7 @@ export function readBinary(reader: ByteReader): Uint8Array {
  * Reads a Variable Byte Integer (1.5.5) of at most four bytes. Unless the reader is lenient, the encoding must be
  * minimal.
  */
-export function readVariable(reader: ByteReader): number {
+export function readVariableInteger(reader: ByteReader): number {
   let value = 0;
   let scale = 1;
   for (let count = 0; count < 4; count += 1) {

@@ -10,11 +10,11 @@ import {
   type ReasonPacket,
   type SubscribeFilter,
 } from './packets.js';
-import { isComplete, isIntact, isLenient, isText, openBody, readText, readTopic } from './read-fields.js';
-import { type PropertyPlace, readProperties } from './read-properties.js';
+import { isComplete, isIntact, isLenient, isUtf8, openBody, readString, readTopic } from './read-fields.js';
+import { type PropertyContext, readProperties } from './read-properties.js';
 
 /** Why a packet is rejected: it is `malformed` (0x81), or it is well formed but violates the protocol (0x82). */
-export type PacketFault = 'malformed' | 'protocol-error';
+export type PacketError = 'malformed' | 'protocol-error';
 
 /**
  * Parses one complete packet, including its header, from an admitted client. Performs all checks that the standard
@@ -26,7 +26,7 @@ export function readPacket(
   level: MqttLevel,
   lenient = false,
   filtersMax = 10_000,
-): ClientPacket | PacketFault {
+): ClientPacket | PacketError {
   const head = bytes[0] ?? 0;
   const reader = openBody(bytes, lenient);
   if (!isIntact(reader)) return 'malformed';
@@ -48,7 +48,7 @@ function readRequest(
   type: number,
   level: MqttLevel,
   filtersMax: number,
-): ClientPacket | PacketFault {
+): ClientPacket | PacketError {
   if (type === 8) return readSubscribe(reader, level, filtersMax);
   if (type === 10) return readUnsubscribe(reader, level, filtersMax);
   if (type === 12) return isComplete(reader) ? { kind: 'pingreq' } : 'malformed';
@@ -60,7 +60,7 @@ function readRequest(
 
 const acknowledgeKinds = ['puback', 'pubrec', 'pubrel', 'pubcomp'] as const;
 
-function readPublish(head: number, reader: ByteReader, level: MqttLevel): PublishPacket | PacketFault {
+function readPublish(head: number, reader: ByteReader, level: MqttLevel): PublishPacket | PacketError {
   const qos = (head >> 1) & 3;
   const dup = (head & 8) !== 0;
   if (qos === 3 || (qos === 0 && dup && !isLenient(reader))) return 'malformed';
@@ -81,20 +81,20 @@ function readPublish(head: number, reader: ByteReader, level: MqttLevel): Publis
 }
 
 /** Whether the payload matches its Payload Format Indicator (3.3.2.3.2). */
-export function isPayloadAsSaid({ properties, payload }: Pick<PublishPacket, 'properties' | 'payload'>): boolean {
-  return properties.payloadFormat !== 1 || isText(payload);
+export function matchesPayloadFormat({ properties, payload }: Pick<PublishPacket, 'properties' | 'payload'>): boolean {
+  return properties.payloadFormat !== 1 || isUtf8(payload);
 }
 
 function readAcknowledgement(
   reader: ByteReader,
   kind: AcknowledgePacket['kind'],
   level: MqttLevel,
-): AcknowledgePacket | PacketFault {
+): AcknowledgePacket | PacketError {
   const packetId = reader.u16();
   let code = 0;
   if (level === 5 && reader.remaining > 0) {
     code = reader.u8();
-    const properties = readOptional(reader, 'acknowledge');
+    const properties = readOptionalProperties(reader, 'acknowledge');
     if (typeof properties === 'string') return properties;
   }
   if (!isComplete(reader)) return 'malformed';
@@ -102,21 +102,21 @@ function readAcknowledgement(
 }
 
 /** Reads properties that may be omitted entirely, including their length. */
-function readOptional(reader: ByteReader, place: PropertyPlace): Properties | PacketFault {
+function readOptionalProperties(reader: ByteReader, place: PropertyContext): Properties | PacketError {
   return reader.remaining === 0 ? noProperties : readProperties(reader, place);
 }
 
-function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketFault {
+function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketError {
   const packetId = reader.u16();
   const properties = level === 5 ? readProperties(reader, 'subscribe') : noProperties;
   if (typeof properties === 'string') return properties;
   const filters: SubscribeFilter[] = [];
   while (isIntact(reader) && reader.remaining > 0) {
     if (filters.length >= filtersMax) return 'protocol-error';
-    const filter = readText(reader);
+    const filter = readString(reader);
     const options = reader.u8();
-    const fault = findOptionsFault(options, level);
-    if (fault !== undefined) return fault;
+    const error = findOptionsError(options, level);
+    if (error !== undefined) return error;
     filters.push({
       filter,
       qos: toQos(options & 3),
@@ -131,30 +131,30 @@ function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number)
 }
 
 /** Validates the subscription options byte (3.8.3.1). In MQTT 3.1.1 it holds only the QoS. */
-function findOptionsFault(options: number, level: MqttLevel): PacketFault | undefined {
+function findOptionsError(options: number, level: MqttLevel): PacketError | undefined {
   if ((options & 3) === 3 || (options & (level === 5 ? 0xc0 : 0xfc)) !== 0) return 'malformed';
   return (options & 0x30) === 0x30 ? 'protocol-error' : undefined;
 }
 
-function readUnsubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketFault {
+function readUnsubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketError {
   const packetId = reader.u16();
   const properties = level === 5 ? readProperties(reader, 'unsubscribe') : noProperties;
   if (typeof properties === 'string') return properties;
   const filters: string[] = [];
   while (isIntact(reader) && reader.remaining > 0) {
     if (filters.length >= filtersMax) return 'protocol-error';
-    filters.push(readText(reader));
+    filters.push(readString(reader));
   }
   if (!isIntact(reader)) return 'malformed';
   if (packetId === 0 || filters.length === 0) return 'protocol-error';
   return { kind: 'unsubscribe', packetId, filters };
 }
 
-function readReason(reader: ByteReader, kind: ReasonPacket['kind'], level: MqttLevel): ReasonPacket | PacketFault {
+function readReason(reader: ByteReader, kind: ReasonPacket['kind'], level: MqttLevel): ReasonPacket | PacketError {
   if (level === 5 ? reader.remaining === 0 : isComplete(reader)) return { kind, code: 0, properties: noProperties };
   if (level < 5) return 'malformed';
   const code = reader.u8();
-  const properties = readOptional(reader, kind);
+  const properties = readOptionalProperties(reader, kind);
   if (typeof properties === 'string') return properties;
   return isComplete(reader) ? { kind, code, properties } : 'malformed';
 }
@@ -174,7 +174,7 @@ export function readPublishStart(
   if (head >> 4 !== 3 || (head & 6) === 6) return undefined;
   const qos = toQos((head >> 1) & 3);
   const reader = openBody(bytes, lenient);
-  const topic = readText(reader);
+  const topic = readString(reader);
   const packetId = qos === 0 ? 0 : reader.u16();
   return isIntact(reader) && (qos === 0 || packetId > 0) ? { topic, qos, packetId } : undefined;
 }

@@ -1,9 +1,9 @@
 import type { ByteReader } from '../../../base/bytes.js';
 import { noProperties, type Properties, type UserProperty } from './packets.js';
-import { isIntact, isLenient, readBinary, readText, readVariable } from './read-fields.js';
+import { isIntact, isLenient, readBinary, readString, readVariableInteger } from './read-fields.js';
 
 /** The packet type that carries a property list. `will` stands for the will properties inside CONNECT. */
-export type PropertyPlace =
+export type PropertyContext =
   | 'connect'
   | 'connack'
   | 'will'
@@ -21,16 +21,16 @@ export type PropertiesResult = Properties | 'malformed' | 'protocol-error';
  * Reads a length-prefixed property list (MQTT 5, 2.2.2). A property that is not allowed in this packet type is
  * malformed. A duplicate property or an invalid value is a protocol error.
  */
-export function readProperties(reader: ByteReader, place: PropertyPlace): PropertiesResult {
-  const length = readVariable(reader);
+export function readProperties(reader: ByteReader, context: PropertyContext): PropertiesResult {
+  const length = readVariableInteger(reader);
   if (!isIntact(reader) || length > reader.remaining) return 'malformed';
   if (length === 0) return noProperties;
   const end = reader.offset + length;
-  const allowed = isLenient(reader) ? allIds : allowedIds[place];
+  const allowed = isLenient(reader) ? allIds : allowedIds[context];
   const found: Draft = {};
   let seen = 0;
   while (isIntact(reader) && reader.offset < end) {
-    const id = readVariable(reader);
+    const id = readVariableInteger(reader);
     if (!allowed.has(id)) return 'malformed';
     if (id !== userPropertyId) {
       // `seen` is a bit set. The 42 ids fit into the 53 exact bits of a number, but bitwise operators cover only 32.
@@ -48,7 +48,7 @@ type Draft = { -readonly [Name in keyof Properties]: Properties[Name] } & { user
 
 const userPropertyId = 0x26;
 
-const allowedIds: Readonly<Record<PropertyPlace, ReadonlySet<number>>> = {
+const allowedIds: Readonly<Record<PropertyContext, ReadonlySet<number>>> = {
   connect: new Set([0x11, 0x15, 0x16, 0x17, 0x19, 0x21, 0x22, 0x26, 0x27]),
   connack: new Set([
     0x11, 0x12, 0x13, 0x15, 0x16, 0x1a, 0x1c, 0x1f, 0x21, 0x22, 0x24, 0x25, 0x26, 0x27, 0x28, 0x29, 0x2a,
@@ -67,10 +67,14 @@ const allIds: ReadonlySet<number> = new Set(Object.values(allowedIds).flatMap((i
 /** Reads one property value into `found`. Returns false if the value is invalid. */
 function readProperty(reader: ByteReader, id: number, found: Draft): boolean {
   if (id === userPropertyId) {
-    (found.userProperties ??= []).push([readText(reader), readText(reader)]);
+    (found.userProperties ??= []).push([readString(reader), readString(reader)]);
     return true;
   }
-  return readFlagOrNumber(reader, id, found) ?? readServerTerm(reader, id, found) ?? readTextOrBytes(reader, id, found);
+  return (
+    readFlagOrNumber(reader, id, found) ??
+    readConnackProperty(reader, id, found) ??
+    readStringOrBytes(reader, id, found)
+  );
 }
 
 const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subscriptionIds' | 'shared'}Available`>([
@@ -82,12 +86,12 @@ const serverFlags = new Map<number, 'qosMax' | `${'retain' | 'wildcards' | 'subs
 ]);
 
 /** Reads a property that only CONNACK has. Returns `undefined` for any other id. */
-function readServerTerm(reader: ByteReader, id: number, found: Draft): boolean | undefined {
+function readConnackProperty(reader: ByteReader, id: number, found: Draft): boolean | undefined {
   const flag = serverFlags.get(id);
   if (flag !== undefined) found[flag] = reader.u8();
-  else if (id === 0x12) found.assignedClientId = readText(reader);
+  else if (id === 0x12) found.assignedClientId = readString(reader);
   else if (id === 0x13) found.serverKeepAlive = reader.u16();
-  else if (id === 0x1a) found.responseInformation = readText(reader);
+  else if (id === 0x1a) found.responseInformation = readString(reader);
   else return undefined;
   return true;
 }
@@ -101,7 +105,7 @@ function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean
       found.messageExpiry = reader.u32();
       return true;
     case 0x0b:
-      found.subscriptionIds = [readVariable(reader)];
+      found.subscriptionIds = [readVariableInteger(reader)];
       return found.subscriptionIds[0] !== 0;
     case 0x11:
       found.sessionExpiry = reader.u32();
@@ -132,28 +136,28 @@ function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean
   }
 }
 
-function readTextOrBytes(reader: ByteReader, id: number, found: Draft): boolean {
+function readStringOrBytes(reader: ByteReader, id: number, found: Draft): boolean {
   switch (id) {
     case 0x03:
-      found.contentType = readText(reader);
+      found.contentType = readString(reader);
       return true;
     case 0x08:
-      found.responseTopic = readText(reader);
+      found.responseTopic = readString(reader);
       return true;
     case 0x09:
       found.correlationData = readBinary(reader);
       return true;
     case 0x15:
-      found.authMethod = readText(reader);
+      found.authMethod = readString(reader);
       return true;
     case 0x16:
       found.authData = readBinary(reader);
       return true;
     case 0x1c:
-      found.serverReference = readText(reader);
+      found.serverReference = readString(reader);
       return true;
     default:
-      found.reasonString = readText(reader);
+      found.reasonString = readString(reader);
       return true;
   }
 }

@@ -5,11 +5,11 @@ import { topicCharactersMax, topicLevelsMax } from './topic-filter.js';
  * Returns the Reason String that accompanies a reason code, so that a client can diagnose the error without the
  * broker's log.
  */
-export function findReasonText(code: number): string | undefined {
-  return texts.get(code);
+export function findReasonString(code: number): string | undefined {
+  return reasonStrings.get(code);
 }
 
-const texts: ReadonlyMap<number, string> = new Map([
+const reasonStrings: ReadonlyMap<number, string> = new Map([
   [codes.notAuthorized, 'the client has no permission for this topic, or for a device that the message names'],
   [codes.filterInvalid, 'a topic filter is not valid'],
   [

@@ -32,7 +32,8 @@ export class IncomingAliases {
     if (topicAlias === undefined) return topic === '' ? 'unknown' : { topic };
     if (topicAlias === 0 || topicAlias > this.#aliasMax) return 'alias';
     if (topic !== '') {
-      if (!this.#capacity.keep(findCost(topic) - findCost(this.#topics?.get(topicAlias)))) return 'full';
+      if (!this.#capacity.keep(estimateAliasBytes(topic) - estimateAliasBytes(this.#topics?.get(topicAlias))))
+        return 'full';
       (this.#topics ??= new Map()).set(topicAlias, topic);
       return { topic };
     }
@@ -62,8 +63,8 @@ export class OutgoingAliases {
   find(topic: string): { readonly alias: number; readonly isKnown: boolean } | undefined {
     const known = this.#aliases.get(topic);
     if (known !== undefined) return { alias: known, isKnown: true };
-    if (this.#aliases.size >= this.#aliasMax || topic.length < shortTopicLength) return undefined;
-    if (!this.#capacity.keep(findCost(topic))) return undefined;
+    if (this.#aliases.size >= this.#aliasMax || topic.length < aliasedTopicLengthMin) return undefined;
+    if (!this.#capacity.keep(estimateAliasBytes(topic))) return undefined;
     const alias = this.#aliases.size + 1;
     this.#aliases.set(topic, alias);
     return { alias, isKnown: false };
@@ -75,14 +76,14 @@ export class OutgoingAliases {
     // Only the newest alias can be withdrawn, because the next number is derived from the size of the map.
     if (alias !== this.#aliases.size) return;
     this.#aliases.delete(topic);
-    this.#capacity.keep(-findCost(topic));
+    this.#capacity.keep(-estimateAliasBytes(topic));
   }
 }
 
 /** Estimated heap bytes of one alias entry. */
-function findCost(topic: string | undefined): number {
+function estimateAliasBytes(topic: string | undefined): number {
   return topic === undefined ? 0 : 64 + 2 * topic.length;
 }
 
 /** Shortest topic that gets an alias. An alias takes three bytes, so it saves nothing for a shorter topic. */
-const shortTopicLength = 4;
+const aliasedTopicLengthMin = 4;

@@ -18,14 +18,16 @@ export interface ParsedFilter {
  * subscription with an empty group name.
  */
 export function parseFilter(text: string): ParsedFilter | undefined {
-  if (text.startsWith('$queue/')) return checked({ filter: text.slice('$queue/'.length), group: '' });
-  if (!text.startsWith('$share/')) return checked({ filter: text, group: undefined });
+  if (text.startsWith('$queue/')) return filterIfValid({ filter: text.slice('$queue/'.length), group: '' });
+  if (!text.startsWith('$share/')) return filterIfValid({ filter: text, group: undefined });
   const end = text.indexOf('/', '$share/'.length);
   const group = text.slice('$share/'.length, end);
-  return end < 0 || group === '' || /[+#]/.test(group) ? undefined : checked({ filter: text.slice(end + 1), group });
+  return end < 0 || group === '' || /[+#]/.test(group)
+    ? undefined
+    : filterIfValid({ filter: text.slice(end + 1), group });
 }
 
-function checked(parsed: ParsedFilter): ParsedFilter | undefined {
+function filterIfValid(parsed: ParsedFilter): ParsedFilter | undefined {
   return isFilter(parsed.filter) ? parsed : undefined;
 }
 
@@ -48,7 +50,7 @@ function isWellFormedLevel(level: string, index: number, levels: readonly string
  * Validates the topic of a message. Returns `violation` if MQTT forbids it (3.3.2.1), or `beyond-limits` if it exceeds
  * this broker's limits.
  */
-export function findTopicFault(topic: string): 'violation' | 'beyond-limits' | undefined {
+export function findTopicError(topic: string): 'violation' | 'beyond-limits' | undefined {
   if (topic === '') return 'violation';
   let levels = 1;
   for (let index = 0; index < topic.length; index += 1) {
@@ -85,7 +87,7 @@ export function widestFilters(filters: readonly string[]): readonly string[] {
  * match the same topics, so that two different filters never cover each other.
  */
 export function levelsCover(wide: readonly string[], narrow: readonly string[]): boolean {
-  if (hides(wide[0], narrow[0])) return false;
+  if (isHiddenFromWildcard(wide[0], narrow[0])) return false;
   for (let index = 0; index < wide.length; index += 1) {
     const level = wide[index];
     const other = narrow[index];
@@ -97,7 +99,7 @@ export function levelsCover(wide: readonly string[], narrow: readonly string[]):
 
 /** Like `filtersOverlap`, for filters that are given as levels. */
 export function levelsOverlap(one: readonly string[], other: readonly string[]): boolean {
-  if (hides(one[0], other[0]) || hides(other[0], one[0])) return false;
+  if (isHiddenFromWildcard(one[0], other[0]) || isHiddenFromWildcard(other[0], one[0])) return false;
   for (let index = 0; index < Math.max(one.length, other.length); index += 1) {
     const left = one[index];
     const right = other[index];
@@ -108,7 +110,7 @@ export function levelsOverlap(one: readonly string[], other: readonly string[]):
 }
 
 /** A wildcard in the first level does not match a topic that begins with `$` (4.7.2). */
-function hides(wildcard = '', level = ''): boolean {
+function isHiddenFromWildcard(wildcard = '', level = ''): boolean {
   return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 

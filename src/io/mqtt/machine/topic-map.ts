@@ -8,7 +8,7 @@ import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.j
  */
 export function findBusTopic(topic: string): string | undefined {
   const path = isPlain(topic) ? topic : topic.split('/').map(topicSegment).join('/');
-  return limited(toBusPath(path));
+  return topicIfWithinLimits(toBusPath(path));
 }
 
 /** Bus patterns that match all MQTT messages, including those of tenants. */
@@ -38,17 +38,17 @@ function pathToTopic(path: string): string {
 /** Maps a topic filter to a bus pattern. Levels beyond `levelsMax` are replaced by `**`. */
 export function filterToPattern(filter: string, levelsMax: number = topicSegmentsMax - 1): string {
   const levels = filter.split('/');
-  const kept = levels.slice(0, levelsMax).map((level) => {
+  const segments = levels.slice(0, levelsMax).map((level) => {
     if (level === '+') return '*';
     return level === '#' ? '**' : topicSegment(level);
   });
-  const rest = levels.length > levelsMax && kept.at(-1) !== '**' ? ['**'] : [];
+  const rest = levels.length > levelsMax && segments.at(-1) !== '**' ? ['**'] : [];
   // The truncated filter no longer names the tenant, so match all tenants.
-  if (kept.length < 2 && isTenantMqttTopic(filter)) return '/$tenant/*/mqtt/**';
-  return toBusPath([...kept, ...rest].join('/'));
+  if (segments.length < 2 && isTenantMqttTopic(filter)) return '/$tenant/*/mqtt/**';
+  return toBusPath([...segments, ...rest].join('/'));
 }
 
-function limited(busTopic: string): string | undefined {
+function topicIfWithinLimits(busTopic: string): string | undefined {
   if (busTopic.length > topicLengthMax) return undefined;
   let segments = 0;
   for (let at = 0; at >= 0; at = busTopic.indexOf('/', at + 1)) segments += 1;

@@ -101,23 +101,23 @@ export function frame(head: number, write: (writer: ByteWriter) => void): Uint8A
   body.reset();
   write(body);
   const { length } = body;
-  const start = 1 + variableLength(length);
+  const start = 1 + variableIntegerLength(length);
   const bytes = new Uint8Array(start + length);
   bytes[0] = head;
-  putVariable(bytes, 1, length);
+  putVariableInteger(bytes, 1, length);
   bytes.set(body.view(), start);
   return bytes;
 }
 
 /** How many bytes a Variable Byte Integer takes. */
-export function variableLength(value: number): number {
+export function variableIntegerLength(value: number): number {
   if (value < 0x80) return 1;
   if (value < 0x4000) return 2;
   return value < 0x20_0000 ? 3 : 4;
 }
 
 /** Writes a Variable Byte Integer at `start`. Returns the offset after it. */
-export function putVariable(bytes: Uint8Array, start: number, value: number): number {
+export function putVariableInteger(bytes: Uint8Array, start: number, value: number): number {
   let at = start;
   let rest = value;
   while (rest >= 0x80) {
@@ -140,14 +140,14 @@ export function writeProperties(writer: ByteWriter, properties: Properties): voi
   }
   for (const id of properties.subscriptionIds ?? []) {
     fields.u8(0x0b);
-    writeVariable(fields, id);
+    writeVariableInteger(fields, id);
   }
   for (const [name, value] of properties.userProperties ?? []) {
     fields.u8(0x26);
-    writeText(fields, name);
-    writeText(fields, value);
+    writeString(fields, name);
+    writeString(fields, value);
   }
-  writeVariable(writer, fields.length);
+  writeVariableInteger(writer, fields.length);
   writer.bytes(fields.view());
 }
 
@@ -187,7 +187,7 @@ const propertyList: readonly (readonly [
 
 function writeValue(writer: ByteWriter, id: number, type: PropertyType, value: number | string | Uint8Array): void {
   writer.u8(id);
-  if (typeof value === 'string') writeText(writer, value);
+  if (typeof value === 'string') writeString(writer, value);
   else if (typeof value !== 'number') {
     writer.u16(value.length);
     writer.bytes(value);
@@ -197,7 +197,7 @@ function writeValue(writer: ByteWriter, id: number, type: PropertyType, value: n
 }
 
 /** Writes a UTF-8 string with a two-byte length prefix. */
-export function writeText(writer: ByteWriter, text: string): void {
+export function writeString(writer: ByteWriter, text: string): void {
   const start = writer.open(2 + text.length * 3) + 2;
   const { buffer } = writer;
   let length = 0;
@@ -210,7 +210,7 @@ export function writeText(writer: ByteWriter, text: string): void {
   writer.patchU16(start - 2, length);
 }
 
-function writeVariable(writer: ByteWriter, value: number): void {
+function writeVariableInteger(writer: ByteWriter, value: number): void {
   const start = writer.open(4);
-  writer.close(putVariable(writer.buffer, start, value));
+  writer.close(putVariableInteger(writer.buffer, start, value));
 }

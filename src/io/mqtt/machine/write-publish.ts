@@ -2,7 +2,7 @@ import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { textInto, utf8Length } from '../../../base/text.js';
 import type { Message } from './message.js';
 import type { MqttLevel, Properties, Qos } from './packets.js';
-import { putVariable, variableLength, writeProperties } from './write-packet.js';
+import { putVariableInteger, variableIntegerLength, writeProperties } from './write-packet.js';
 import { shortLivedBytes } from './short-lived-bytes.js';
 
 /** The fields of a PUBLISH that differ between the subscribers of a message. */
@@ -43,7 +43,7 @@ const sharedBytesMin = 2048;
 /**
  * Layout of `Message.templates`: 0 to 3 are the templates, 4 to 7 their shared tails, and 8 is a copy of the payload.
  */
-const [firstEndIndex, payloadIndex] = [4, 8];
+const [firstTailIndex, payloadIndex] = [4, 8];
 
 /**
  * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
@@ -73,7 +73,7 @@ export function splitPublish(
   const index = toTemplateIndex(level, qos);
   const template = (templates[index] ??= buildTemplate(level, message, qos));
   const firstLength = findTopicEnd(template) + (qos === 0 ? 0 : 2);
-  const rest = (templates[firstEndIndex + index] ??= template.subarray(firstLength));
+  const rest = (templates[firstTailIndex + index] ??= template.subarray(firstLength));
   return [copyTemplate(template.subarray(0, firstLength), head, packetId), rest];
 }
 
@@ -123,9 +123,9 @@ function build(level: MqttLevel, message: Message, { head, packetId, own, topic,
   const topicBytes = utf8Length(topic);
   const idBytes = (head & 6) === 0 ? 0 : 2;
   const length = 2 + topicBytes + idBytes + properties.length + payload.length;
-  const bytes = shortLivedBytes(1 + variableLength(length) + length - (hasPayload ? 0 : payload.length));
+  const bytes = shortLivedBytes(1 + variableIntegerLength(length) + length - (hasPayload ? 0 : payload.length));
   bytes[0] = head;
-  let at = putVariable(bytes, 1, length);
+  let at = putVariableInteger(bytes, 1, length);
   bytes[at] = topicBytes >>> 8;
   bytes[at + 1] = topicBytes;
   at += 2;

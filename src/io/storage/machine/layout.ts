@@ -80,8 +80,8 @@ function readCopy(bytes: Uint8Array, at: number, checksum: Checksum): SegmentHea
   if (bytes.length < at + copyBytes) return { kind: 'damaged' };
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, copyBytes);
   const seed = view.getUint32(seedAt, true);
-  const isSound = view.getUint32(0, true) === segmentMagic && checksum(bytes.subarray(at, at + seedAt)) === seed;
-  if (!isSound) return { kind: 'damaged' };
+  const isValid = view.getUint32(0, true) === segmentMagic && checksum(bytes.subarray(at, at + seedAt)) === seed;
+  if (!isValid) return { kind: 'damaged' };
   const version = view.getUint16(4, true);
   if (version > logFormatVersion) return { kind: 'newer', version };
   const header = {

@@ -4,7 +4,7 @@ import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { Durability, LogRecord, NewBatch } from '../log.js';
 import { batchHeaderBytes, type Checksum } from './layout.js';
 import { PendingBatch } from './pending-batch.js';
-import { recordBytesAtMost } from './record-writer.js';
+import { recordBytesUpperBound } from './record-writer.js';
 import { SyncPlan } from './sync-plan.js';
 import type { TargetPool } from './target-pool.js';
 import { WriterSegment } from './writer-segment.js';
@@ -26,7 +26,7 @@ export interface WriterEffects {
   /** Reports that `storedNext`, `writtenNext` or `syncedNext` may have advanced. */
   advanced(): void;
   /** Reports that the records from this sequence on could not be stored and were dropped. */
-  dropped(from: number, fault: DiskFault): void;
+  dropped(from: number, code: DiskErrorCode): void;
   /**
    * Reports that the sync failed for records that were already acknowledged as `written` or `interval`. They may not
    * survive a power failure.
@@ -35,7 +35,7 @@ export interface WriterEffects {
 }
 
 /** The reason why a write or sync failed. */
-export type DiskFault = Extract<ErrorCode, 'disk-full' | 'disk-failed'>;
+export type DiskErrorCode = Extract<ErrorCode, 'disk-full' | 'disk-failed'>;
 
 /** Initial state of a writer: the result of recovery, and the log's options. */
 export interface WriterStart {
@@ -95,26 +95,26 @@ export class LogWriter {
   /** A segment that `endSegment` has ended early. It is treated as full. */
   #ended: WriterSegment | undefined;
   /** `requestSync` has requested a sync of all records before this sequence. */
-  #syncWanted = 0;
+  #syncRequestedNext = 0;
   /** True if the pending sync has already been deferred once for a write in flight. */
-  #syncWaited = false;
-  #life: number;
+  #isSyncDeferred = false;
+  #generation: number;
   /** First sequence of the current generation, or 0 if the generation is already durable. */
-  #lifeFirst: number;
+  #generationFirst: number;
   #term: number;
   #timeMs: number;
   /**
    * Set when the clock has jumped back: the previous time, and the segment that was current. The next segment header
    * still gets that time, because it dates the records before it, and it may be the present clock that is wrong.
    */
-  #former: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
+  #beforeClockJump: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
   #next: number;
   #writtenNext: number;
   #storedNext: number;
   /** Total size of the batches in `#queue`. */
   #waitingBytes = 0;
   /** An I/O error that `#recover` has not handled yet. No new write starts while it is set. */
-  #fault: DiskFault | undefined;
+  #pendingError: DiskErrorCode | undefined;
   /**
    * True if the next segment supersedes records that may be in a file but were not stored. It is then created as a
    * draft.
@@ -122,7 +122,7 @@ export class LogWriter {
   #mustReplace = false;
   /** Number of recoveries since the last successful sync. */
   #failures = 0;
-  #refusal: DiskFault | undefined;
+  #refusal: DiskErrorCode | undefined;
 
   constructor(start: WriterStart, pool: TargetPool, checksum: Checksum) {
     this.#options = start;
@@ -130,8 +130,8 @@ export class LogWriter {
     this.#checksum = checksum;
     this.#syncs = new SyncPlan(start.next);
     this.#segment = start.segment;
-    this.#life = start.life;
-    this.#lifeFirst = start.next;
+    this.#generation = start.life;
+    this.#generationFirst = start.next;
     this.#term = start.term;
     this.#timeMs = start.timeMs;
     this.#next = start.next;
@@ -145,7 +145,7 @@ export class LogWriter {
   }
 
   get life(): number {
-    return this.#life;
+    return this.#generation;
   }
 
   get term(): number {
@@ -154,7 +154,7 @@ export class LogWriter {
 
   /** Time of the newest batch. */
   get timeMs(): number {
-    return Math.max(this.#timeMs, this.#former?.timeMs ?? 0);
+    return Math.max(this.#timeMs, this.#beforeClockJump?.timeMs ?? 0);
   }
 
   /** The segment that is being written. `undefined` before the first write and after an error. */
@@ -184,7 +184,7 @@ export class LogWriter {
   }
 
   /** The error with which appends are currently refused, if any. */
-  get refusal(): DiskFault | undefined {
+  get refusal(): DiskErrorCode | undefined {
     return this.#refusal;
   }
 
@@ -216,7 +216,7 @@ export class LogWriter {
 
   /** Appends one record; see `Log.append`. */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
-    const bytes = recordBytesAtMost(record);
+    const bytes = recordBytesUpperBound(record);
     // A held batch can stay open for many turns. Start a new one when the time advances, because a search by time finds
     // only batches.
     if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
@@ -257,7 +257,7 @@ export class LogWriter {
 
   /** Syncs everything that was appended so far, whatever the log's durability. */
   requestSync(out: WriterEffects): void {
-    this.#syncWanted = this.#next;
+    this.#syncRequestedNext = this.#next;
     this.#sync(out);
   }
 
@@ -272,19 +272,19 @@ export class LogWriter {
   /** Continues in a new segment after a truncation. Its header must be synced, and the writer must be idle. */
   restart(segment: WriterSegment): void {
     const next = segment.first;
-    this.#life = segment.life;
-    this.#lifeFirst = 0;
+    this.#generation = segment.life;
+    this.#generationFirst = 0;
     this.#segment = segment;
     this.#next = next;
     this.#writtenNext = next;
     this.#storedNext = next;
-    this.#syncWanted = 0;
+    this.#syncRequestedNext = 0;
     this.#syncs.reset(next);
   }
 
   /** Abandons the current segment because its file is gone. Unstored records are rewritten to a new one. */
   abandon(out: WriterEffects): void {
-    this.#fault ??= 'disk-failed';
+    this.#pendingError ??= 'disk-failed';
     this.#recover(out);
   }
 
@@ -292,11 +292,11 @@ export class LogWriter {
     this.#written += this.#writing;
     this.#writing = 0;
     this.#writtenNext = this.#queue[this.#written - 1]?.next ?? this.#writtenNext;
-    if (this.#former !== undefined && this.#former.segment === this.#segment) this.endSegment();
-    else this.#former = undefined;
+    if (this.#beforeClockJump !== undefined && this.#beforeClockJump.segment === this.#segment) this.endSegment();
+    else this.#beforeClockJump = undefined;
     if (this.#segment !== undefined) this.#syncs.add(this.#segment, this.#writtenNext);
     this.#advance(out);
-    if (this.#fault !== undefined) {
+    if (this.#pendingError !== undefined) {
       this.#recover(out);
       return;
     }
@@ -304,9 +304,9 @@ export class LogWriter {
     this.#sync(out);
   }
 
-  writeFailed(fault: DiskFault, out: WriterEffects): void {
+  writeFailed(code: DiskErrorCode, out: WriterEffects): void {
     this.#writing = 0;
-    this.#fault ??= fault;
+    this.#pendingError ??= code;
     this.#recover(out);
   }
 
@@ -315,7 +315,7 @@ export class LogWriter {
     if (safe !== undefined && safe !== this.#segment) out.release(safe);
     this.#failures = 0;
     this.#advance(out);
-    if (this.#fault !== undefined) {
+    if (this.#pendingError !== undefined) {
       this.#recover(out);
       return;
     }
@@ -323,12 +323,12 @@ export class LogWriter {
     this.#sync(out);
   }
 
-  syncFailed(fault: DiskFault, out: WriterEffects): void {
+  syncFailed(code: DiskErrorCode, out: WriterEffects): void {
     const segment = this.#syncs.fail();
-    this.#fault ??= fault;
+    this.#pendingError ??= code;
     if (segment !== undefined) {
       const from = this.#syncs.syncedNext;
-      const next = Math.min(segment.next, this.#firstKept());
+      const next = Math.min(segment.next, this.#firstInMemory());
       if (next > from) out.durabilityLost(from, next);
       this.#syncs.skipTo(next);
       if (segment !== this.#segment) out.release(segment);
@@ -337,7 +337,7 @@ export class LogWriter {
   }
 
   #checkOpen(): void {
-    if (this.#refusal !== undefined) throw new ClusterError(this.#refusal, refusalTexts[this.#refusal]);
+    if (this.#refusal !== undefined) throw new ClusterError(this.#refusal, refusalMessages[this.#refusal]);
     if (this.isOverloaded) {
       throw new ClusterError('overloaded', `${this.#waitingBytes} bytes wait for the disk; wait for ready()`);
     }
@@ -364,7 +364,7 @@ export class LogWriter {
    */
   #setTime(wallMs: number): void {
     if (this.#timeMs - wallMs > lagMsMax) {
-      this.#former = { timeMs: this.timeMs, segment: this.#segment };
+      this.#beforeClockJump = { timeMs: this.timeMs, segment: this.#segment };
       this.endSegment();
     } else if (wallMs < this.#timeMs) return;
     this.#timeMs = wallMs;
@@ -393,9 +393,9 @@ export class LogWriter {
   #write(out: WriterEffects): void {
     const first = this.#queue[this.#written];
     if (first === undefined || first.first >= this.#heldFrom) return;
-    if (this.#writing > 0 || this.#fault !== undefined || this.#mustWaitForSync()) return;
+    if (this.#writing > 0 || this.#pendingError !== undefined || this.#mustWaitForSync()) return;
     const segment = this.#segmentFor(first, out);
-    const place = { life: this.#life, seed: segment.seed, synced: this.#syncs.syncedNext };
+    const place = { life: this.#generation, seed: segment.seed, synced: this.#syncs.syncedNext };
     const parts: Uint8Array[] = [];
     const { at } = segment;
     if (segment.isNew) parts.push(segment.takeHeader());
@@ -424,7 +424,7 @@ export class LogWriter {
   #segmentFor(batch: PendingBatch, out: WriterEffects): WriterSegment {
     const current = this.#segment;
     if (current !== undefined && !this.#isFull(current)) return current;
-    const header = { id: this.#options.id, first: batch.first, life: this.#life, createdMs: this.timeMs };
+    const header = { id: this.#options.id, first: batch.first, life: this.#generation, createdMs: this.timeMs };
     const segment = WriterSegment.create(header, this.#checksum);
     this.#segment = segment;
     segment.replaces = this.#mustReplace;
@@ -436,15 +436,15 @@ export class LogWriter {
 
   /** Starts a sync if the durability or `requestSync` requires one. */
   #sync(out: WriterEffects): void {
-    const isPromised = this.#options.durability === 'synced' || !this.#isLifeSafe();
-    const wanted = isPromised ? this.#writtenNext : Math.min(this.#syncWanted, this.#writtenNext);
-    if (wanted <= this.#syncs.syncedNext || this.#syncs.isRunning) return;
+    const requiresSync = this.#options.durability === 'synced' || !this.#isGenerationSynced();
+    const target = requiresSync ? this.#writtenNext : Math.min(this.#syncRequestedNext, this.#writtenNext);
+    if (target <= this.#syncs.syncedNext || this.#syncs.isRunning) return;
     // The write in flight may belong to the same turn. Waiting for it once merges two syncs into one.
-    if (this.#writing > 0 && !this.#syncWaited) {
-      this.#syncWaited = true;
+    if (this.#writing > 0 && !this.#isSyncDeferred) {
+      this.#isSyncDeferred = true;
       return;
     }
-    this.#syncWaited = false;
+    this.#isSyncDeferred = false;
     const segment = this.#syncs.begin();
     if (segment !== undefined) out.sync(segment);
   }
@@ -454,13 +454,13 @@ export class LogWriter {
    * Otherwise a power failure could erase every trace of it, the next open would reuse its number, and receivers would
    * discard new records as duplicates.
    */
-  #isLifeSafe(): boolean {
-    return this.#syncs.syncedNext > this.#lifeFirst;
+  #isGenerationSynced(): boolean {
+    return this.#syncs.syncedNext > this.#generationFirst;
   }
 
   #advance(out: WriterEffects): void {
-    const isPromised = this.#options.durability === 'synced' || !this.#isLifeSafe();
-    this.#storedNext = Math.max(this.#storedNext, isPromised ? this.#syncs.syncedNext : this.#writtenNext);
+    const requiresSync = this.#options.durability === 'synced' || !this.#isGenerationSynced();
+    this.#storedNext = Math.max(this.#storedNext, requiresSync ? this.#syncs.syncedNext : this.#writtenNext);
     // Otherwise a later record would be acknowledged before it is written.
     invariant(this.#storedNext <= this.#next, 'that only appended records count as stored');
     let stored = 0;
@@ -476,7 +476,7 @@ export class LogWriter {
   }
 
   /** Sequence of the first record that is still in memory, or `next` if there is none. */
-  #firstKept(): number {
+  #firstInMemory(): number {
     return this.#queue[0]?.first ?? this.#next - (this.#open?.count ?? 0);
   }
 
@@ -485,11 +485,11 @@ export class LogWriter {
    * one or drops them.
    */
   #recover(out: WriterEffects): void {
-    const fault = this.#fault;
-    if (fault === undefined || this.#writing > 0 || this.#syncs.isRunning) return;
-    this.#fault = undefined;
+    const code = this.#pendingError;
+    if (code === undefined || this.#writing > 0 || this.#syncs.isRunning) return;
+    this.#pendingError = undefined;
     this.#failures += 1;
-    const first = this.#firstKept();
+    const first = this.#firstInMemory();
     // Stored records cannot be taken back: readers have seen them, and they were acknowledged.
     invariant(first >= this.#storedNext, 'that a fault takes no stored record back');
     const left = this.#syncs.cut(first);
@@ -498,25 +498,25 @@ export class LogWriter {
     if (current !== undefined && !left.includes(current) && !this.#syncs.has(current)) out.release(current);
     this.#segment = undefined;
     this.#mustReplace = true;
-    this.#life += 1;
+    this.#generation += 1;
     this.#written = 0;
-    this.#lifeFirst = first;
+    this.#generationFirst = first;
     this.#writtenNext = first;
-    if (fault === 'disk-full' || this.#failures > 1) this.#giveUp(first, fault, out);
+    if (code === 'disk-full' || this.#failures > 1) this.#dropUnstored(first, code, out);
     else this.#write(out);
   }
 
-  #giveUp(first: number, fault: DiskFault, out: WriterEffects): void {
+  #dropUnstored(first: number, code: DiskErrorCode, out: WriterEffects): void {
     for (const batch of this.#queue.splice(0)) this.#release(batch);
     if (this.#open !== undefined) this.#pool.release(this.#open.target);
     this.#open = undefined;
     this.#next = first;
-    this.#refusal = fault;
-    out.dropped(first, fault);
+    this.#refusal = code;
+    out.dropped(first, code);
   }
 }
 
-const refusalTexts: Readonly<Record<DiskFault, string>> = {
+const refusalMessages: Readonly<Record<DiskErrorCode, string>> = {
   'disk-full': 'the disk is full; the log takes records again when there is space',
   'disk-failed': 'the disk failed; the log tries it again within five seconds',
 };

@@ -15,7 +15,7 @@ import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
  * The values of a batch header that depend on where and when the batch is written: the generation (`life`), the
  * segment's checksum seed, and the sync position.
  */
-export interface BatchPlace {
+export interface SealContext {
   readonly life: number;
   readonly seed: number;
   /** All records before this sequence have been synced. */
@@ -78,23 +78,23 @@ export class PendingBatch {
   /**
    * Fills in the header and returns the bytes to write. It can be called again to rewrite the batch to another segment.
    */
-  seal(place: BatchPlace, checksum: Checksum): Uint8Array {
+  seal(context: SealContext, checksum: Checksum): Uint8Array {
     const { bytes, view } = this.target;
     if (this.#bodyChecksum < 0) {
       this.#bodyChecksum = checksum(bytes.subarray(batchHeaderBytes, this.#end));
       // Zero the padding, because the buffer may have been used before.
       bytes.fill(0, this.#end, this.bytes);
     }
-    sealing.bodyBytes = this.#end - batchHeaderBytes;
-    sealing.first = this.first;
-    sealing.timeMs = this.timeMs;
-    sealing.count = this.count;
-    sealing.life = place.life;
-    sealing.term = this.term;
-    sealing.flags = this.#flags;
-    sealing.unsynced = Math.max(0, this.first - place.synced);
-    sealing.bodyChecksum = this.#bodyChecksum;
-    sealing.write(view, 0, place.seed, checksum);
+    scratchHeader.bodyBytes = this.#end - batchHeaderBytes;
+    scratchHeader.first = this.first;
+    scratchHeader.timeMs = this.timeMs;
+    scratchHeader.count = this.count;
+    scratchHeader.life = context.life;
+    scratchHeader.term = this.term;
+    scratchHeader.flags = this.#flags;
+    scratchHeader.unsynced = Math.max(0, this.first - context.synced);
+    scratchHeader.bodyChecksum = this.#bodyChecksum;
+    scratchHeader.write(view, 0, context.seed, checksum);
     return bytes.subarray(0, this.bytes);
   }
 
@@ -112,4 +112,4 @@ export class PendingBatch {
 }
 
 /** Scratch header that all calls of `seal` share. */
-const sealing = new BatchHeader();
+const scratchHeader = new BatchHeader();

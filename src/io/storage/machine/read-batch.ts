@@ -4,7 +4,7 @@ import { bytesToHex } from './log-id.js';
 import { sliceRecords } from './record-cursor.js';
 
 /** The range of sequences that a reader requests. */
-export interface WantedRange {
+export interface RequestedRange {
   readonly from: number;
   /** Exclusive end of the range. */
   readonly limit: number;
@@ -14,7 +14,7 @@ export interface WantedRange {
  * Converts a batch from a file into a `RecordBatch` that is limited to `range`, without copying its records. Returns
  * `undefined` if no record is in the range.
  */
-export function readBatch(header: BatchHeader, body: Uint8Array, range: WantedRange): RecordBatch | undefined {
+export function readBatch(header: BatchHeader, body: Uint8Array, range: RequestedRange): RecordBatch | undefined {
   const hasOrigin = (header.flags & batchFlags.origin) !== 0;
   const records = hasOrigin ? body.subarray(originBytes) : body;
   const first = Math.max(range.from, header.first);

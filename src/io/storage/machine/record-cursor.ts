@@ -18,7 +18,7 @@ export class RecordCursor {
   valueEnd = 0;
   #view: DataView = new DataView(new ArrayBuffer(0));
   #baseMs = 0;
-  #left = 0;
+  #remaining = 0;
   #topicStart = 0;
 
   /** Starts on a batch. The first `move` goes to its first record. */
@@ -27,14 +27,14 @@ export class RecordCursor {
     this.bytes = body;
     this.#view = new DataView(body.buffer, body.byteOffset, body.length);
     this.#baseMs = batch.timeMs;
-    this.#left = batch.count;
+    this.#remaining = batch.count;
     this.sequence = batch.first - 1;
     this.valueEnd = 0;
   }
 
   /** Advances to the next record. Returns false if there is none. */
   move(): boolean {
-    if (this.#left <= 0) return false;
+    if (this.#remaining <= 0) return false;
     const at = this.valueEnd;
     const view = this.#view;
     const topicStart = at + recordHeadBytes;
@@ -46,7 +46,7 @@ export class RecordCursor {
     const valueStart = headersStart + view.getUint16(at + 10, true);
     const valueEnd = valueStart + valueBytes;
     if (valueEnd > view.byteLength) return this.#stop();
-    this.#left -= 1;
+    this.#remaining -= 1;
     this.#topicStart = topicStart;
     this.headersStart = headersStart;
     this.valueStart = valueStart;
@@ -63,7 +63,7 @@ export class RecordCursor {
 
   /** The record's topic. Repeated topics share one cached string. */
   get topic(): string {
-    return topicTexts.get(this.bytes, this.#view, this.#topicStart, this.headersStart);
+    return topicCache.get(this.bytes, this.#view, this.#topicStart, this.headersStart);
   }
 
   /** A view of the record's value. */
@@ -82,11 +82,11 @@ export class RecordCursor {
    */
   #skip(): boolean {
     const view = this.#view;
-    for (let at = this.valueEnd; this.#left > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {
+    for (let at = this.valueEnd; this.#remaining > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {
       if (view.getUint16(at + 8, true) !== removedMark) break;
       const count = view.getUint32(at, true);
       if (count < 1) return this.#stop();
-      this.#left -= count;
+      this.#remaining -= count;
       this.sequence += count;
       this.valueEnd = at + recordHeadBytes;
     }
@@ -98,19 +98,19 @@ export class RecordCursor {
    * detect corruption.
    */
   #stop(): boolean {
-    this.#left = 0;
+    this.#remaining = 0;
     return false;
   }
 }
 
 /** Whether a body holds exactly `count` records, including removed ones. Used to validate untrusted bodies. */
 export function hasRecords(body: Uint8Array, count: number): boolean {
-  const place = findRecord(body, count);
-  return place.at === body.length && place.index === count;
+  const position = findRecord(body, count);
+  return position.at === body.length && position.index === count;
 }
 
 /** A position between two records of a body. */
-interface RecordPlace {
+interface RecordPosition {
   readonly at: number;
   /** Number of records before the position. */
   readonly index: number;
@@ -120,7 +120,7 @@ interface RecordPlace {
  * Finds the position after `count` records. A mark for removed records cannot be split, so if `count` falls inside one,
  * the position is after that mark.
  */
-function findRecord(body: Uint8Array, count: number): RecordPlace {
+function findRecord(body: Uint8Array, count: number): RecordPosition {
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   let [at, index] = [0, 0];
   while (index < count && at + recordHeadBytes <= body.length) {
@@ -172,19 +172,19 @@ export function removedRecords(count: number): Uint8Array {
 }
 
 /** A cached string, with its UTF-8 bytes as 32-bit words. The last word may overlap the previous one. */
-interface KnownText {
+interface CachedString {
   readonly text: string;
   readonly lengthBytes: number;
   readonly words: readonly number[];
 }
 
 /** A cache of recently decoded strings, keyed by their bytes. A lookup is several times faster than decoding. */
-class TextTable {
-  #known: (KnownText | undefined)[] | undefined;
+class StringCache {
+  #known: (CachedString | undefined)[] | undefined;
 
   get(bytes: Uint8Array, view: DataView, start: number, end: number): string {
     const lengthBytes = end - start;
-    if (lengthBytes < 4 || lengthBytes > keptBytesMax) return sliceToText(bytes, start, end);
+    if (lengthBytes < 4 || lengthBytes > cachedBytesMax) return sliceToText(bytes, start, end);
     let hash = lengthBytes;
     for (let at = start; at < end; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ wordAt(view, at, end), 0x2c1b3c6d);
     const slot = hash >>> (32 - slotBits);
@@ -200,9 +200,9 @@ class TextTable {
 }
 
 const slotBits = 14;
-const keptBytesMax = 128;
+const cachedBytesMax = 128;
 /** The topic cache that all cursors share. */
-const topicTexts = new TextTable();
+const topicCache = new StringCache();
 
 function wordAt(view: DataView, at: number, end: number): number {
   return view.getInt32(Math.min(at, end - 4), true);

@@ -33,7 +33,7 @@ export function newTarget(capacityBytes: number): RecordTarget {
  * Returns an upper bound for the encoded size of a record. Throws `too-large` if its value or headers exceed the
  * limits.
  */
-export function recordBytesAtMost(record: LogRecord): number {
+export function recordBytesUpperBound(record: LogRecord): number {
   const headersBytes = record.headers?.length ?? 0;
   if (record.value.length > valueBytesMax) refuse('value', record.value.length, valueBytesMax);
   if (headersBytes > topicBytesMax) refuse('headers', headersBytes, topicBytesMax);
@@ -46,13 +46,13 @@ function refuse(part: string, bytes: number, bytesMax: number): never {
 }
 
 /**
- * Writes a record at `at`, where `recordBytesAtMost` bytes must be free, and returns its end offset. `offsetMs` is the
+ * Writes a record at `at`, where `recordBytesUpperBound` bytes must be free, and returns its end offset. `offsetMs` is the
  * record's time relative to the batch's time.
  */
 export function writeRecord(target: RecordTarget, at: number, record: LogRecord, offsetMs: number): number {
   const { bytes, view } = target;
   const { headers, value } = record;
-  const topic = topicTexts.encode(record.topic);
+  const topic = topicEncoder.encode(record.topic);
   const topicAt = at + recordHeadBytes;
   bytes.set(topic, topicAt);
   let end = topicAt + topic.length;
@@ -77,7 +77,7 @@ export function writeRemoved(view: DataView, at: number, count: number): void {
 }
 
 /** A cache of the UTF-8 encodings of recent topics. Most topics repeat, and a lookup is faster than encoding. */
-class TopicTexts {
+class TopicEncoder {
   readonly #known = new Map<string, Uint8Array>();
 
   encode(topic: string): Uint8Array {
@@ -87,16 +87,16 @@ class TopicTexts {
   #add(topic: string): Uint8Array {
     const bytes = textToBytes(topic);
     if (bytes.length > topicBytesMax) refuse('topic', bytes.length, topicBytesMax);
-    if (bytes.length > keptTopicBytesMax) return bytes;
-    if (this.#known.size === keptTopicsMax) this.#known.clear();
+    if (bytes.length > cachedTopicBytesMax) return bytes;
+    if (this.#known.size === cachedTopicsMax) this.#known.clear();
     this.#known.set(topic, bytes);
     return bytes;
   }
 }
 
-const topicTexts = new TopicTexts();
-const keptTopicsMax = 4096;
-const keptTopicBytesMax = 128;
+const topicEncoder = new TopicEncoder();
+const cachedTopicsMax = 4096;
+const cachedTopicBytesMax = 128;
 
 /** Builds a batch outside a log, from records that were selected from other batches or received over a network. */
 export class RecordWriter {
@@ -121,7 +121,7 @@ export class RecordWriter {
 
   /** Adds a record that was first appended at `timeMs`. Throws `too-large`. */
   add(record: LogRecord, timeMs: number): void {
-    this.#reserve(recordBytesAtMost(record));
+    this.#reserve(recordBytesUpperBound(record));
     if (this.#count === 0) this.#timeMs = timeMs;
     this.#end = writeRecord(this.#target, this.#end, record, Math.max(0, timeMs - this.#timeMs));
     this.#count += 1;

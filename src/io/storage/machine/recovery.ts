@@ -36,7 +36,7 @@ export interface SegmentEnd {
 }
 
 /** Scans a segment to its end, and summarizes it as a `SegmentEnd`. */
-export class SegmentSearch {
+export class SegmentScan {
   readonly #walk: SegmentWalk;
   readonly #range: SequenceRange;
   readonly #createdMs: number;

@@ -2,7 +2,7 @@ import type { RecordBatch } from '../log.js';
 import { joinBytes, RecordCursor, removedRecords } from './record-cursor.js';
 
 /** Returns true if a record must be retained. */
-export type RecordChoice = (topic: string, sequence: number) => boolean;
+export type RecordFilter = (topic: string, sequence: number) => boolean;
 
 /** A batch body in which marks have replaced the removed records, with the counts of retained and removed records. */
 export interface RemainingRecords {
@@ -17,11 +17,11 @@ const cursor = new RecordCursor();
  * Removes records from a batch. The others keep their sequences. Records that had been removed earlier are in neither
  * count.
  */
-export function removeRecords(batch: RecordBatch, isNeeded: RecordChoice): RemainingRecords {
+export function removeRecords(batch: RecordBatch, isNeeded: RecordFilter): RemainingRecords {
   const parts: Uint8Array[] = [];
   let [kept, removed] = [0, 0];
   // Byte range of the current run of consecutive retained records.
-  let [rowStart, rowEnd] = [0, 0];
+  let [runStart, runEnd] = [0, 0];
   let expected = batch.first;
   cursor.open(batch);
   while (cursor.move()) {
@@ -31,13 +31,13 @@ export function removeRecords(batch: RecordBatch, isNeeded: RecordChoice): Remai
       continue;
     }
     if (sequence > expected || kept === 0) {
-      parts.push(batch.body.subarray(rowStart, rowEnd), removedRecords(sequence - expected));
-      rowStart = recordStart;
+      parts.push(batch.body.subarray(runStart, runEnd), removedRecords(sequence - expected));
+      runStart = recordStart;
     }
     kept += 1;
-    rowEnd = valueEnd;
+    runEnd = valueEnd;
     expected = sequence + 1;
   }
-  parts.push(batch.body.subarray(rowStart, rowEnd), removedRecords(batch.next - expected));
+  parts.push(batch.body.subarray(runStart, runEnd), removedRecords(batch.next - expected));
   return { body: joinBytes(parts), kept, removed };
 }

@@ -2,7 +2,7 @@ import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
 /** The properties of a segment that retention depends on. */
-export interface KeptSegment {
+export interface RetentionSegment {
   readonly first: number;
   readonly bytes: number;
   /** Time of the segment's newest record, or slightly later. `undefined` while unknown. */
@@ -12,7 +12,7 @@ export interface KeptSegment {
 /** The state of a log to which retention limits are applied. */
 export interface RetentionState {
   /** The segments, oldest first. The last one is being written, so its file stays even if its records have expired. */
-  readonly segments: readonly KeptSegment[];
+  readonly segments: readonly RetentionSegment[];
   readonly first: number;
   readonly next: number;
   /** The lowest sequence that a hold needs, or `Infinity` if there is no hold. */
@@ -25,18 +25,18 @@ export function retainedFrom(limits: LogRetention, state: RetentionState): numbe
   const { first, next, heldFrom } = state;
   let from = first;
   if (limits.records !== undefined) from = Math.max(from, next - limits.records);
-  if (limits.bytes !== undefined) from = Math.max(from, fittingFrom(limits.bytes, state));
-  if (limits.ageMs !== undefined) from = Math.max(from, youngFrom(state.nowMs - limits.ageMs, state));
+  if (limits.bytes !== undefined) from = Math.max(from, firstWithinBytes(limits.bytes, state));
+  if (limits.ageMs !== undefined) from = Math.max(from, firstUnexpired(state.nowMs - limits.ageMs, state));
   from = Math.min(from, Math.max(first, heldFrom));
   const isHard = limits.whenFull === 'drop-oldest' && limits.bytesMax !== undefined;
-  return isHard ? Math.max(from, fittingFrom(limits.bytesMax ?? 0, state)) : from;
+  return isHard ? Math.max(from, firstWithinBytes(limits.bytesMax ?? 0, state)) : from;
 }
 
 /**
  * Returns the first sequence of the newest segments that together fit into `bytesMax`. The last segment counts toward
  * the limit, but is always retained.
  */
-function fittingFrom(bytesMax: number, state: RetentionState): number {
+function firstWithinBytes(bytesMax: number, state: RetentionState): number {
   const { segments } = state;
   let bytes = 0;
   for (let index = segments.length - 1; index >= 0; index -= 1) {
@@ -47,7 +47,7 @@ function fittingFrom(bytesMax: number, state: RetentionState): number {
 }
 
 /** Returns the first sequence after the segments whose newest record is older than `oldestMs`. */
-function youngFrom(oldestMs: number, state: RetentionState): number {
+function firstUnexpired(oldestMs: number, state: RetentionState): number {
   const { segments, nowMs } = state;
   let from = state.first;
   for (const [index, { newestMs }] of segments.entries()) {

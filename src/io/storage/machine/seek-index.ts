@@ -6,28 +6,28 @@ import { segmentStart } from './layout.js';
  */
 export class SeekIndex {
   readonly #sequences: number[] = [];
-  readonly #places: number[] = [];
+  readonly #offsets: number[] = [];
 
   /** Records the offset of a batch, unless it is too close to an existing entry. */
   note(sequence: number, at: number): void {
     const index = this.#countUpTo(sequence);
-    const [before, behind] = [this.#places[index - 1] ?? segmentStart, this.#places[index]];
+    const [before, behind] = [this.#offsets[index - 1] ?? segmentStart, this.#offsets[index]];
     const distanceBytes = Math.min(distanceBytesMax, Math.max(distanceBytesMin, at / 64));
     if (at - before < distanceBytes || (behind !== undefined && behind - at < distanceBytes)) return;
     this.#sequences.splice(index, 0, sequence);
-    this.#places.splice(index, 0, at);
+    this.#offsets.splice(index, 0, at);
   }
 
   /** Returns the last indexed batch that starts at or before `sequence`. */
   find(sequence: number): { readonly sequence: number; readonly at: number } | undefined {
     const index = this.#countUpTo(sequence) - 1;
-    const [known, at] = [this.#sequences[index], this.#places[index]];
+    const [known, at] = [this.#sequences[index], this.#offsets[index]];
     return known === undefined || at === undefined ? undefined : { sequence: known, at };
   }
 
   /** Returns the offset of the first indexed batch that starts after `sequence`. */
   findEnd(sequence: number): number | undefined {
-    return this.#places[this.#countUpTo(sequence)];
+    return this.#offsets[this.#countUpTo(sequence)];
   }
 
   /** Number of indexed batches that start at or before `sequence`. */

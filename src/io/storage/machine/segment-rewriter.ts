@@ -2,11 +2,11 @@ import type { NewBatch, RecordBatch } from '../log.js';
 import type { Checksum, SegmentHeader } from './layout.js';
 import { PendingBatch } from './pending-batch.js';
 import { removedRecords } from './record-cursor.js';
-import { type RecordChoice, removeRecords } from './remove-records.js';
+import { type RecordFilter, removeRecords } from './remove-records.js';
 import { WriterSegment } from './writer-segment.js';
 
 /** A run of consecutive batches whose records were all removed. It is written as a single batch. */
-interface RemovedRow {
+interface RemovedRun {
   readonly batch: RecordBatch;
   next: number;
 }
@@ -21,12 +21,12 @@ export class SegmentRewriter {
   kept = 0;
   removed = 0;
   readonly #segment: WriterSegment;
-  readonly #isNeeded: RecordChoice;
+  readonly #isNeeded: RecordFilter;
   readonly #checksum: Checksum;
-  #row: RemovedRow | undefined;
+  #run: RemovedRun | undefined;
 
   /** `header` is that of the first replaced segment, whose name the new file gets. */
-  constructor(header: SegmentHeader, isNeeded: RecordChoice, checksum: Checksum) {
+  constructor(header: SegmentHeader, isNeeded: RecordFilter, checksum: Checksum) {
     this.#segment = WriterSegment.create(header, checksum);
     this.name = this.#segment.name;
     this.#isNeeded = isNeeded;
@@ -44,23 +44,23 @@ export class SegmentRewriter {
     this.kept += kept;
     this.removed += removed;
     if (kept > 0 || batch.origin !== undefined) return [...this.finish(), this.#seal(batch, { ...batch, body })];
-    const row = this.#row;
-    const isSameRow = row?.next === batch.first && row.batch.life === batch.life && row.batch.term === batch.term;
-    if (row !== undefined && isSameRow && batch.next - row.batch.first < rowMax) {
-      row.next = batch.next;
+    const run = this.#run;
+    const isSameRun = run?.next === batch.first && run.batch.life === batch.life && run.batch.term === batch.term;
+    if (run !== undefined && isSameRun && batch.next - run.batch.first < runRecordsMax) {
+      run.next = batch.next;
       return [];
     }
     const parts = this.finish();
-    this.#row = { batch, next: batch.next };
+    this.#run = { batch, next: batch.next };
     return parts;
   }
 
   /** Flushes the pending run of removed batches, and returns the bytes to write. */
   finish(): readonly Uint8Array[] {
-    const row = this.#row;
-    this.#row = undefined;
-    if (row === undefined) return [];
-    const { batch, next } = row;
+    const run = this.#run;
+    this.#run = undefined;
+    if (run === undefined) return [];
+    const { batch, next } = run;
     const count = next - batch.first;
     return [this.#seal(batch, { count, body: removedRecords(count) })];
   }
@@ -73,4 +73,4 @@ export class SegmentRewriter {
 }
 
 /** Maximum number of records in a run, because the count of a batch is a 32-bit field. */
-const rowMax = 0x8000_0000;
+const runRecordsMax = 0x8000_0000;

@@ -35,7 +35,7 @@ export interface WalkStart {
  * The result of one step.
  * - `batch`: `header` and `bodyAt` describe the next batch.
  * - `gap`: the records from `gapFrom` to `expected` are lost.
- * - `more`: the next window must start at `at` and hold at least `wantedBytes`.
+ * - `more`: the next window must start at `at` and hold at least `neededBytes`.
  * - `end`: nothing further is readable.
  */
 export type WalkStep = 'batch' | 'gap' | 'more' | 'end';
@@ -64,8 +64,8 @@ export class SegmentWalk {
   #at: number;
   #goodEnd: number;
   #expected: number;
-  #life: number;
-  #highestLife: number;
+  #generation: number;
+  #highestGeneration: number;
   #synced = 0;
   #view: DataView = new DataView(new ArrayBuffer(0));
   #viewed: Uint8Array = emptyBytes;
@@ -77,8 +77,8 @@ export class SegmentWalk {
     this.#at = start.at;
     this.#goodEnd = start.at;
     this.#expected = start.first;
-    this.#life = start.life;
-    this.#highestLife = start.life;
+    this.#generation = start.life;
+    this.#highestGeneration = start.life;
   }
 
   /** File offset at which the next step reads. */
@@ -100,7 +100,7 @@ export class SegmentWalk {
    * The highest generation seen. Batches with a corrupt body count too, because their records may have been forwarded.
    */
   get life(): number {
-    return this.#highestLife;
+    return this.#highestGeneration;
   }
 
   /** All records before this sequence had been synced, according to the batches seen so far. */
@@ -121,30 +121,30 @@ export class SegmentWalk {
     }
     for (;;) {
       if (this.#expected >= this.#limit) return 'end';
-      const place = this.#at - window.base;
-      const left = window.bytes.length - place;
-      if (left < batchHeaderBytes) return this.#short(batchHeaderBytes, window);
-      if (!this.#readHeader(place)) {
-        this.#search(place, left);
+      const offset = this.#at - window.base;
+      const left = window.bytes.length - offset;
+      if (left < batchHeaderBytes) return this.#needMore(batchHeaderBytes, window);
+      if (!this.#readHeader(offset)) {
+        this.#search(offset, left);
         continue;
       }
       const { totalBytes } = this.header;
-      if (left < totalBytes) return this.#short(totalBytes, window);
-      if (!this.#isBodySound(place)) {
+      if (left < totalBytes) return this.#needMore(totalBytes, window);
+      if (!this.#isBodyValid(offset)) {
         // The header is valid, so its length can be used to skip the body. The gap is reported at the next valid batch.
         this.#at += totalBytes;
         continue;
       }
-      const step = this.#take(place);
+      const step = this.#take(offset);
       if (step !== undefined) return step;
     }
   }
 
   /**
-   * Handles the valid batch at `place`. If there is a gap before it, reports that first, and the batch on the next
+   * Handles the valid batch at `offset`. If there is a gap before it, reports that first, and the batch on the next
    * step.
    */
-  #take(place: number): WalkStep | undefined {
+  #take(offset: number): WalkStep | undefined {
     const { header } = this;
     if (header.first >= this.#limit) return 'end';
     if (header.first > this.#expected) {
@@ -152,7 +152,7 @@ export class SegmentWalk {
       this.#expected = header.first;
       return 'gap';
     }
-    this.#life = header.life;
+    this.#generation = header.life;
     this.term = header.term;
     this.timeMs = Math.max(this.timeMs, header.timeMs);
     if ((header.flags & batchFlags.origin) === 0) this.ownMs = Math.max(this.ownMs, header.timeMs);
@@ -162,35 +162,35 @@ export class SegmentWalk {
     if (header.kind !== batchKinds.records) return undefined;
     this.#expected = header.next;
     this.neededBytes = batchHeaderBytes;
-    this.bodyAt = place + batchHeaderBytes;
+    this.bodyAt = offset + batchHeaderBytes;
     return 'batch';
   }
 
-  #short(wantedBytes: number, window: FileWindow): WalkStep {
-    this.neededBytes = wantedBytes;
+  #needMore(neededBytes: number, window: FileWindow): WalkStep {
+    this.neededBytes = neededBytes;
     return window.isEnd ? 'end' : 'more';
   }
 
-  #readHeader(place: number): boolean {
+  #readHeader(offset: number): boolean {
     const { header } = this;
-    if (!header.read(this.#view, place, this.#seed, this.#checksum)) return false;
-    if (header.first < this.#expected || header.life < this.#life) return false;
-    this.#highestLife = Math.max(this.#highestLife, header.life);
+    if (!header.read(this.#view, offset, this.#seed, this.#checksum)) return false;
+    if (header.first < this.#expected || header.life < this.#generation) return false;
+    this.#highestGeneration = Math.max(this.#highestGeneration, header.life);
     return true;
   }
 
-  #isBodySound(place: number): boolean {
-    const start = place + batchHeaderBytes;
+  #isBodyValid(offset: number): boolean {
+    const start = offset + batchHeaderBytes;
     const body = this.#viewed.subarray(start, start + this.header.bodyBytes);
     return this.#checksum(body) === this.header.bodyChecksum;
   }
 
   /** Advances to the next offset in the window at which a header may begin. */
-  #search(place: number, left: number): void {
+  #search(offset: number, left: number): void {
     const view = this.#view;
-    const last = place + left - batchHeaderBytes;
-    let next = alignedAt(place + 1);
+    const last = offset + left - batchHeaderBytes;
+    let next = alignedAt(offset + 1);
     while (next <= last && view.getUint32(next, true) !== batchMagic) next += batchAlignment;
-    this.#at += next - place;
+    this.#at += next - offset;
   }
 }

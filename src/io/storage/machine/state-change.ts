@@ -25,8 +25,8 @@ export function readChanges(bytes: Uint8Array, sink: ChangeSink): boolean {
   const reader = new ByteReader(bytes);
   while (reader.remaining > 0) {
     const kind = reader.u8();
-    const table = reader.text(textBytesMax);
-    const key = reader.text(textBytesMax);
+    const table = reader.text(stringBytesMax);
+    const key = reader.text(stringBytesMax);
     const value = kind === 1 ? reader.block(bytes.length) : undefined;
     if (!reader.ok || kind > 1) return false;
     sink(table, key, value);
@@ -34,4 +34,4 @@ export function readChanges(bytes: Uint8Array, sink: ChangeSink): boolean {
   return true;
 }
 
-const textBytesMax = 0xffff;
+const stringBytesMax = 0xffff;

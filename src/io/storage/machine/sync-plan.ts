@@ -69,10 +69,10 @@ export class SyncPlan {
    * sync. The others need one only for their older records.
    */
   cut(first: number): readonly WriterSegment[] {
-    const left = this.#unsynced.filter((segment) => segment.first >= first || first <= this.#syncedNext);
-    this.#unsynced = this.#unsynced.filter((segment) => !left.includes(segment));
+    const obsolete = this.#unsynced.filter((segment) => segment.first >= first || first <= this.#syncedNext);
+    this.#unsynced = this.#unsynced.filter((segment) => !obsolete.includes(segment));
     for (const segment of this.#unsynced) segment.next = Math.min(segment.next, first);
-    return left;
+    return obsolete;
   }
 
   /** Treats the records before `next` as synced, after their possible loss has been reported. */

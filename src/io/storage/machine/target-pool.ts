@@ -6,13 +6,13 @@ import { newTarget, type RecordTarget } from './record-writer.js';
  */
 export class TargetPool {
   readonly bytesMax: number;
-  readonly #keptBytesMax: number;
+  readonly #pooledBytesMax: number;
   readonly #free = new Map<number, RecordTarget[]>();
-  #keptBytes = 0;
+  #pooledBytes = 0;
 
-  constructor(bytesMax = 0x4_0000, keptBytesMax = 0x80_0000) {
+  constructor(bytesMax = 0x4_0000, pooledBytesMax = 0x80_0000) {
     this.bytesMax = bytesMax;
-    this.#keptBytesMax = keptBytesMax;
+    this.#pooledBytesMax = pooledBytesMax;
   }
 
   /** Returns a buffer of at least `bytes`. It is not zeroed. */
@@ -21,7 +21,7 @@ export class TargetPool {
     const size = Math.max(smallestBytes, 2 ** Math.ceil(Math.log2(bytes)));
     const target = this.#free.get(size)?.pop();
     if (target === undefined) return newTarget(size);
-    this.#keptBytes -= size;
+    this.#pooledBytes -= size;
     return target;
   }
 
@@ -29,11 +29,11 @@ export class TargetPool {
   release(target: RecordTarget): void {
     const size = target.bytes.length;
     const isOurs = size <= this.bytesMax && size >= smallestBytes && Number.isInteger(Math.log2(size));
-    if (!isOurs || this.#keptBytes + size > this.#keptBytesMax) return;
+    if (!isOurs || this.#pooledBytes + size > this.#pooledBytesMax) return;
     const free = this.#free.get(size);
     if (free === undefined) this.#free.set(size, [target]);
     else free.push(target);
-    this.#keptBytes += size;
+    this.#pooledBytes += size;
   }
 }
 

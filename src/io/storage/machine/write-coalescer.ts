@@ -6,7 +6,7 @@ export const writeTickMs = 40;
  * little.
  */
 const denseTurns = 4;
-const restMaxMs = 2000;
+const backoffMaxMs = 2000;
 
 /**
  * Decides whether records that no caller waits for are written immediately, or together at the next tick. They are
@@ -17,15 +17,15 @@ const restMaxMs = 2000;
  * resumes only after a backoff that grows with each such failure.
  */
 export class WriteCoalescer {
-  #isWaiting = false;
+  #isDeferring = false;
   #countFromMs = -Infinity;
   #turnCount = 0;
   #lastMs = 0;
   /** Number of consecutive ticks with records since deferring began. */
   #tickCount = 0;
-  #restMs = 0;
+  #backoffMs = 0;
   /** End of the backoff, before which nothing is deferred. */
-  #restUntilMs = -Infinity;
+  #backoffUntilMs = -Infinity;
 
   /**
    * Called for a record while no write is scheduled. Returns true if the record is deferred; the caller MUST then call
@@ -33,14 +33,14 @@ export class WriteCoalescer {
    */
   take(nowMs: number): boolean {
     this.#lastMs = nowMs;
-    if (this.#isWaiting) return true;
+    if (this.#isDeferring) return true;
     if (nowMs - this.#countFromMs >= writeTickMs) {
       this.#countFromMs = nowMs;
       this.#turnCount = 0;
     }
     this.#turnCount += 1;
-    this.#isWaiting = this.#turnCount >= denseTurns && nowMs >= this.#restUntilMs;
-    return this.#isWaiting;
+    this.#isDeferring = this.#turnCount >= denseTurns && nowMs >= this.#backoffUntilMs;
+    return this.#isDeferring;
   }
 
   /**
@@ -58,9 +58,9 @@ export class WriteCoalescer {
       return true;
     }
     // Reset the backoff only after two good ticks, because the first can come too soon to prove anything.
-    this.#restMs = this.#tickCount > 1 ? 0 : Math.min(restMaxMs, Math.max(writeTickMs, 4 * this.#restMs));
-    this.#restUntilMs = dueMs + this.#restMs;
-    this.#isWaiting = false;
+    this.#backoffMs = this.#tickCount > 1 ? 0 : Math.min(backoffMaxMs, Math.max(writeTickMs, 4 * this.#backoffMs));
+    this.#backoffUntilMs = dueMs + this.#backoffMs;
+    this.#isDeferring = false;
     this.#tickCount = 0;
     this.#countFromMs = -Infinity;
     return false;

@@ -5,7 +5,7 @@ import type { SequenceRange } from '../machine/recovery.js';
  * The stored record of corruption in a state store. It is needed because truncating or compacting the log removes the
  * evidence.
  */
-export interface DamageNote {
+export interface CorruptionRecord {
   /** See `StateStore.damageId`. */
   readonly id: number;
   /**
@@ -16,12 +16,12 @@ export interface DamageNote {
 }
 
 /** The store's internal table, which holds the corruption record. */
-export const noteTable = '$store';
+export const internalTable = '$store';
 
 /** The key of the corruption record. */
-export const noteKey = 'damage';
+export const corruptionKey = 'damage';
 
-export function encodeDamageNote({ id, gaps }: DamageNote): Uint8Array {
+export function encodeCorruptionRecord({ id, gaps }: CorruptionRecord): Uint8Array {
   const writer = new ByteWriter(32);
   writer.varint(id);
   writer.varint(gaps.length);
@@ -33,7 +33,7 @@ export function encodeDamageNote({ id, gaps }: DamageNote): Uint8Array {
 }
 
 /** Decodes the corruption record. A store that was never corrupt has none. */
-export function readDamageNote(bytes: Uint8Array | undefined): DamageNote | undefined {
+export function readCorruptionRecord(bytes: Uint8Array | undefined): CorruptionRecord | undefined {
   if (bytes === undefined) return undefined;
   const reader = new ByteReader(bytes);
   const id = reader.varint();
@@ -42,6 +42,6 @@ export function readDamageNote(bytes: Uint8Array | undefined): DamageNote | unde
 }
 
 /** Whether a gap is covered by the recorded corruption. */
-export function isNoted(note: DamageNote | undefined, gap: SequenceRange): boolean {
-  return note?.gaps.some(({ first, next }) => first <= gap.first && gap.next <= next) === true;
+export function isKnownGap(record: CorruptionRecord | undefined, gap: SequenceRange): boolean {
+  return record?.gaps.some(({ first, next }) => first <= gap.first && gap.next <= next) === true;
 }

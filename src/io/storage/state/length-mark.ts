@@ -6,7 +6,7 @@ import type { Log } from '../log.js';
 import { readWindow } from '../read-window.js';
 import type { StateStore } from '../state-store.js';
 
-export interface LengthMarkParts {
+export interface LengthMarkDeps {
   readonly files: Files;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,14 +38,14 @@ export async function readLengthMark(files: Files): Promise<number> {
  * is missing or was truncated between two batches.
  */
 export class LengthMark {
-  readonly #parts: LengthMarkParts;
+  readonly #deps: LengthMarkDeps;
   #marked: number;
   #marking: Promise<void> = Promise.resolve();
   #cancelTimer: CancelTimer | undefined;
 
   /** `marked` is the result of `readLengthMark`. */
-  constructor(parts: LengthMarkParts, marked: number) {
-    this.#parts = parts;
+  constructor(deps: LengthMarkDeps, marked: number) {
+    this.#deps = deps;
     this.#marked = marked;
     this.#markLater();
   }
@@ -57,7 +57,7 @@ export class LengthMark {
   mark(): Promise<void> {
     this.#marking = this.#marking
       .then(() => this.#write())
-      .catch((cause: unknown) => this.#parts.logger.debug('the length of the state log was not noted', { cause }));
+      .catch((cause: unknown) => this.#deps.logger.debug('the length of the state log was not noted', { cause }));
     return this.#marking;
   }
 
@@ -69,14 +69,14 @@ export class LengthMark {
   }
 
   #markLater(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#cancelTimer = clock.setTimer(after(clock.now(), markEveryMs), () => {
       void this.mark().then(() => this.#cancelTimer && this.#markLater());
     });
   }
 
   async #write(): Promise<void> {
-    const { files, log, state } = this.#parts;
+    const { files, log, state } = this.#deps;
     // Flush first: a mark beyond the log's end is the only evidence of a loss until the store has recorded the
     // corruption.
     await state.stored();

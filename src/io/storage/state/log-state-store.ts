@@ -8,7 +8,14 @@ import { readChanges, writeChange } from '../machine/state-change.js';
 import type { LogBatch } from '../log.js';
 import type { SegmentLog } from '../segment-log.js';
 import type { StateChange, StateStore, StateTable } from '../state-store.js';
-import { type DamageNote, encodeDamageNote, isNoted, noteKey, noteTable, readDamageNote } from './damage-note.js';
+import {
+  type CorruptionRecord,
+  encodeCorruptionRecord,
+  isKnownGap,
+  corruptionKey,
+  internalTable,
+  readCorruptionRecord,
+} from './damage-note.js';
 import { MemoryTable, recordBytes, type TableOwner } from './memory-table.js';
 import { StateReserve } from './state-reserve.js';
 import { UnstoredChanges } from './unstored-changes.js';
@@ -51,7 +58,7 @@ export class LogStateStore implements StateStore, TableOwner {
   #liveBytes = 0;
   /** Bytes appended since the last check whether to compact. */
   #writtenBytes = 0;
-  #cleaning: Promise<void> | undefined;
+  #compaction: Promise<void> | undefined;
   #loss: string | undefined;
   #isClosed = false;
 
@@ -70,10 +77,10 @@ export class LogStateStore implements StateStore, TableOwner {
     const gaps: SequenceRange[] = [];
     while (reader.position < log.end) gaps.push(...store.#replay(await reader.next(readBytes)));
     reader.close();
-    const note = store.#note;
-    const gap = log.next < reached ? { first: log.next, next: reached } : gaps.find((one) => !isNoted(note, one));
+    const record = store.#corruptionRecord;
+    const gap = log.next < reached ? { first: log.next, next: reached } : gaps.find((one) => !isKnownGap(record, one));
     if (gap !== undefined) store.#loss = `records ${gap.first} to ${gap.next - 1} of the state log cannot be read`;
-    if (gap !== undefined || log.loss !== undefined) await store.#noteDamage(gaps);
+    if (gap !== undefined || log.loss !== undefined) await store.#recordCorruption(gaps);
     return store;
   }
 
@@ -87,15 +94,15 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   get damageId(): number | undefined {
-    return this.#note?.id;
+    return this.#corruptionRecord?.id;
   }
 
   get #isFull(): boolean {
     return this.#liveBytes > this.bytesMax;
   }
 
-  get #note(): DamageNote | undefined {
-    return readDamageNote(this.#tables.get(noteTable)?.get(noteKey));
+  get #corruptionRecord(): CorruptionRecord | undefined {
+    return readCorruptionRecord(this.#tables.get(internalTable)?.get(corruptionKey));
   }
 
   table(name: string): StateTable {
@@ -103,7 +110,7 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   *tables(): Iterable<string> {
-    for (const name of this.#tables.keys()) if (name !== noteTable) yield name;
+    for (const name of this.#tables.keys()) if (name !== internalTable) yield name;
   }
 
   write(changes: readonly StateChange[], limit: 'checked' | 'exempt' | 'reserve' = 'checked'): void {
@@ -118,7 +125,7 @@ export class LogStateStore implements StateStore, TableOwner {
     );
     for (const { table, key, value } of changes) this.#apply(table, key, value, sequence);
     this.#reserve.use(growth);
-    this.#clean();
+    this.#compactIfNeeded();
   }
 
   /** Puts or deletes one key on behalf of a table. */
@@ -127,7 +134,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#prepare();
     writeChange(this.#writer, table, key, value);
     this.#apply(table, key, value, this.#append(this.#needsSpace(table, key, value) ? 'free' : 'reserve'));
-    this.#clean();
+    this.#compactIfNeeded();
   }
 
   async stored(durability: 'written' | 'synced' = 'synced'): Promise<void> {
@@ -141,7 +148,7 @@ export class LogStateStore implements StateStore, TableOwner {
 
   /** Whether these records were already missing when the store was opened. */
   hasLost(range: SequenceRange): boolean {
-    return isNoted(this.#note, range);
+    return isKnownGap(this.#corruptionRecord, range);
   }
 
   /** Writes all values from memory to new files and deletes the old files, along with any corruption in them. */
@@ -150,7 +157,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#log.endFile();
     const { next } = this.#log;
     // A no-op change that creates the new file even if the store has no values.
-    this.change(noteTable, '', undefined);
+    this.change(internalTable, '', undefined);
     await this.#moveBefore(next, 'free');
     await this.stored();
     this.#log.trim(next);
@@ -158,7 +165,7 @@ export class LogStateStore implements StateStore, TableOwner {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#cleaning;
+    await this.#compaction;
     await this.#log.close();
   }
 
@@ -256,11 +263,11 @@ export class LogStateStore implements StateStore, TableOwner {
    * Stores the corruption record. It is registered as a dropped change, so `#prepare` writes it before any later
    * change.
    */
-  async #noteDamage(gaps: readonly SequenceRange[]): Promise<void> {
+  async #recordCorruption(gaps: readonly SequenceRange[]): Promise<void> {
     // The id is a hash, not a counter: the corruption may have destroyed the previous id, and other nodes send rows
     // with their own ids.
     const id = 1 + hashText(`${this.#log.id} ${this.#log.life}`);
-    this.#apply(noteTable, noteKey, encodeDamageNote({ id, gaps }), this.#log.next);
+    this.#apply(internalTable, corruptionKey, encodeCorruptionRecord({ id, gaps }), this.#log.next);
     try {
       await this.stored();
     } catch (cause) {
@@ -268,31 +275,31 @@ export class LogStateStore implements StateStore, TableOwner {
     }
   }
 
-  /** Starts a compaction if the log is too large. Checks only once per `lookEveryBytes` of writes. */
-  #clean(): void {
-    if (this.#writtenBytes < lookEveryBytes || this.#cleaning !== undefined) return;
+  /** Starts a compaction if the log is too large. Checks only once per `compactionCheckBytes` of writes. */
+  #compactIfNeeded(): void {
+    if (this.#writtenBytes < compactionCheckBytes || this.#compaction !== undefined) return;
     this.#writtenBytes = 0;
-    if (this.#isShort()) return;
-    this.#cleaning = this.#cleanAll();
+    if (this.#isCompact()) return;
+    this.#compaction = this.#compact();
   }
 
-  #isShort(): boolean {
-    return this.#log.bytes <= 2 * this.#liveBytes + spareBytes;
+  #isCompact(): boolean {
+    return this.#log.bytes <= 2 * this.#liveBytes + slackBytes;
   }
 
-  async #cleanAll(): Promise<void> {
+  async #compact(): Promise<void> {
     try {
-      while (!this.#isClosed && !this.#isShort()) await this.#cleanSome();
+      while (!this.#isClosed && !this.#isCompact()) await this.#compactOldest();
     } catch (cause) {
       // The next check retries. Nothing is lost, because records are trimmed only after their values are stored again.
       this.#logger.error('the state log could not be cleaned', { cause });
     } finally {
-      this.#cleaning = undefined;
+      this.#compaction = undefined;
     }
   }
 
   /** Appends the live values of the oldest records again, and trims those records once the copies are stored. */
-  async #cleanSome(): Promise<void> {
+  async #compactOldest(): Promise<void> {
     await this.#log.ready();
     const reader = this.#log.read(this.#log.first);
     const batches = await reader.next(readBytes);
@@ -344,10 +351,10 @@ function eachRecord(batches: readonly LogBatch[], take: (sequence: number, bytes
 }
 
 const readBytes = 0x4_0000;
-const lookEveryBytes = 0x1_0000;
+const compactionCheckBytes = 0x1_0000;
 
 /** Segment size of the state log. The last segment can never be deleted. */
 export const stateFileBytes = 0x40_0000;
 
 /** Slack by which the log may exceed twice its live size before it is compacted. */
-const spareBytes: number = 4 * stateFileBytes;
+const slackBytes: number = 4 * stateFileBytes;

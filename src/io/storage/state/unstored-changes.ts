@@ -11,7 +11,7 @@ export interface UnstoredChange {
  */
 export class UnstoredChanges {
   #changes: UnstoredChange[] = [];
-  #forgetAt = 64;
+  #pruneThreshold = 64;
 
   add(table: string, key: string, sequence: number): void {
     this.#changes.push({ table, key, sequence });
@@ -29,10 +29,10 @@ export class UnstoredChanges {
       this.#changes = this.#changes.filter(({ sequence }) => sequence < next);
       return [...new Map(lost.map((change) => [`${change.table}\0${change.key}`, change])).values()];
     }
-    if (this.#changes.length >= this.#forgetAt) {
+    if (this.#changes.length >= this.#pruneThreshold) {
       this.#changes = this.#changes.filter(({ sequence }) => sequence >= end);
       // Doubling the threshold keeps the amortized cost per change constant.
-      this.#forgetAt = Math.max(64, this.#changes.length * 2);
+      this.#pruneThreshold = Math.max(64, this.#changes.length * 2);
     }
     return noChanges;
   }

@@ -2,7 +2,7 @@ import { findAddress } from '../../../base/address.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import { atGrid } from '../../../base/time/grid.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { findStoringMembers } from '../../../host/member-traits.js';
@@ -161,7 +161,7 @@ export class DegradedNodes {
       return;
     }
     const { fault, remedy } = texts[cause];
-    this.#clearConcern = concernsOf(this.#host).raise({
+    this.#clearConcern = healthOf(this.#host).raise({
       check: 'degraded',
       kind: 'at-risk',
       subject: `node ${name}`,

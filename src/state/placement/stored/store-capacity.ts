@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
-import type { FaultLog } from '../../../base/fault-log.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { WarningLog } from '../../../base/fault-log.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { RoleView } from '../role-view.js';
@@ -30,11 +30,11 @@ export function createFullError(node: string): ClusterError {
 /** Raises a health warning while the state store is full. */
 export class StoreCapacity {
   readonly #state: StateStore | undefined;
-  readonly #concerns: Pick<Concerns, 'raise'>;
-  readonly #faults: FaultLog;
+  readonly #concerns: Pick<NodeHealth, 'raise'>;
+  readonly #faults: WarningLog;
   #clear: (() => void) | undefined;
 
-  constructor(state: StateStore | undefined, concerns: Pick<Concerns, 'raise'>, faults: FaultLog) {
+  constructor(state: StateStore | undefined, concerns: Pick<NodeHealth, 'raise'>, faults: WarningLog) {
     this.#state = state;
     this.#concerns = concerns;
     this.#faults = faults;

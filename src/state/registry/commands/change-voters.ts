@@ -1,6 +1,6 @@
 import { addressToText, findAddress } from '../../../base/address.js';
 import { ClusterError } from '../../../base/errors.js';
-import type { Work } from '../../../host/commands/command.js';
+import type { CommandRuntime } from '../../../host/commands/command.js';
 import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/answers.js';
 
@@ -11,7 +11,7 @@ export interface ShownVoters {
 }
 
 /** `scalebus registry voters status`. Fails if there is no leader. */
-export async function showVoters({ print }: Work, voters: ShownVoters): Promise<void> {
+export async function showVoters({ print }: CommandRuntime, voters: ShownVoters): Promise<void> {
   let hasLeader = false;
   for (const [address, status] of await voters.voters()) {
     if (status instanceof Error) {
@@ -32,7 +32,7 @@ export async function showVoters({ print }: Work, voters: ShownVoters): Promise<
 
 /** `scalebus registry voters add` and `remove`. */
 export async function changeVoters(
-  work: Work,
+  work: CommandRuntime,
   voters: ShownVoters,
   change: 'add' | 'remove',
   text: string,

@@ -1,7 +1,7 @@
 import { unlessAborted } from '../../../base/abort-listener.js';
 import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { sleep } from '../../../base/time/waiting.js';
-import type { NodeWork } from '../../../host/commands/command.js';
+import type { NodeCommandRuntime } from '../../../host/commands/command.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { LockState, LockTicket } from '../client/lent-locks.js';
 import { TimedSession } from '../client/timed-session.js';
@@ -17,11 +17,11 @@ const clock = new NodeClock();
  * Acquires locks through the console's HTTP API, for a command that uses a login. The command tracks the session
  * timeout itself, so the lock stays safe if the console becomes unreachable.
  */
-export function lockAtConsole(work: NodeWork, sessionMs: number): LockSource {
+export function lockAtConsole(work: NodeCommandRuntime, sessionMs: number): LockSource {
   return { lock: (name, { waitMs }) => acquire(work, name, sessionMs, waitMs) };
 }
 
-async function acquire(work: NodeWork, name: string, wantedMs: number, waitMs: number): Promise<CommandLock> {
+async function acquire(work: NodeCommandRuntime, name: string, wantedMs: number, waitMs: number): Promise<CommandLock> {
   const { signal } = work.terminal;
   const sentAt = clock.now();
   const { session: id, sessionMs } = await work.requestConsole<LockTicket & { readonly sessionMs: number }>(
@@ -57,7 +57,7 @@ async function acquire(work: NodeWork, name: string, wantedMs: number, waitMs: n
   }
 }
 
-async function keepRenewing(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<void> {
+async function keepRenewing(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<void> {
   for (;;) {
     await sleep(clock, session.sessionMs / 5);
     if (!session.isValid) return;
@@ -69,7 +69,7 @@ async function keepRenewing(work: NodeWork, ticket: LockTicket, session: TimedSe
  * Renews the session, and never rejects. If the console refuses the renewal, the session ends immediately. After any
  * other error it is left to time out.
  */
-async function renew(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<LockState> {
+async function renew(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<LockState> {
   const sentAt = clock.now();
   try {
     const state = await work.requestConsole<LockState>('registry/lock/renew', ticket, { outlastsInterrupt: true });
@@ -83,7 +83,7 @@ async function renew(work: NodeWork, ticket: LockTicket, session: TimedSession):
   }
 }
 
-async function leave(work: NodeWork, ticket: LockTicket, session: TimedSession): Promise<void> {
+async function leave(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<void> {
   session.end();
   await work
     .requestConsole('registry/unlock', ticket, { outlastsInterrupt: true })

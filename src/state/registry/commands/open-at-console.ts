@@ -1,4 +1,4 @@
-import type { NodeWork } from '../../../host/commands/command.js';
+import type { NodeCommandRuntime } from '../../../host/commands/command.js';
 import type { MemberView } from '../../../host/commands/guest-node.js';
 import { eachPage, type Rows } from '../../../host/operations/paging.js';
 import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
@@ -21,7 +21,7 @@ type VoterRow = { readonly address: string } & (VoterStatus | { readonly role: '
  * snapshot.
  */
 export async function* watchAtConsole(
-  work: NodeWork,
+  work: NodeCommandRuntime,
   path: string,
   afterRevision?: number,
 ): AsyncIterable<RegistryEvent> {
@@ -40,7 +40,7 @@ export async function* watchAtConsole(
  * Reads keys through the console for `registry copy`. Only an export of the whole registry includes secrets, and it is
  * audited. Requests outlast an interrupt, because the final pass runs after Ctrl-C.
  */
-export function exportAtConsole({ requestConsole }: NodeWork): CopySource {
+export function exportAtConsole({ requestConsole }: NodeCommandRuntime): CopySource {
   const options = { outlastsInterrupt: true };
   return {
     list: async (path) => {
@@ -60,7 +60,7 @@ export function exportAtConsole({ requestConsole }: NodeWork): CopySource {
  * Accesses the registry through the console, for a command that uses a login. The console checks permissions and audits
  * changes.
  */
-export function openAtConsole({ requestConsole }: NodeWork): RegistryBasics {
+export function openAtConsole({ requestConsole }: NodeCommandRuntime): RegistryBasics {
   const readPage = async (path: string, stale: boolean, after: string, limit: string) => {
     const query = new URLSearchParams({ path, stale: String(stale), after, limit });
     const { rows, hasMore } = await requestConsole<Rows<RegistryEntry>>(`registry?${query.toString()}`);

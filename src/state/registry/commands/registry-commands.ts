@@ -4,11 +4,11 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import {
   defineGroup,
   defineNodeCommand,
-  type GuestWork,
-  type NodeWork,
-  type Work,
+  type GuestCommandRuntime,
+  type NodeCommandRuntime,
+  type CommandRuntime,
 } from '../../../host/commands/command.js';
-import { anyText, flag, toggle, whole } from '../../../host/operations/inputs.js';
+import { anyText, flag, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
 import { type Entry } from '../../../host/operations/operation.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { Registry, RegistryEvent } from '../api.js';
@@ -31,7 +31,7 @@ export interface OpenRegistry extends Voters {
 
 /** Connects to a registry, runs `use`, and disconnects. */
 export type WithRegistry = (
-  work: Work,
+  work: CommandRuntime,
   target: RegistryPlace & {
     readonly key?: string | undefined;
     readonly timeoutMs?: number;
@@ -76,12 +76,12 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
   ];
 }
 
-function isAtConsole(work: NodeWork, flags: Flags): boolean {
+function isAtConsole(work: NodeCommandRuntime, flags: Flags): boolean {
   return (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
 }
 
 type Use<Open = OpenRegistry> = (
-  work: NodeWork,
+  work: NodeCommandRuntime,
   flags: Flags,
   run: (open: Open) => Promise<unknown>,
   change?: Change,
@@ -116,7 +116,7 @@ function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] 
       summary: 'write a key',
       flags: fields({
         file,
-        ifRevision: flag('--if-revision <N>', `${aboutRevision}; 0: only if it does not exist`, whole),
+        ifRevision: flag('--if-revision <N>', `${aboutRevision}; 0: only if it does not exist`, nonNegativeInteger),
       }),
       run: (work, { path, value, ...flags }) => {
         const put = async ({ registry }: RegistryBasics): Promise<void> => {
@@ -129,7 +129,7 @@ function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] 
     defineNodeCommand({
       usage: 'registry delete <path>',
       summary: 'delete one key',
-      flags: fields({ file, ifRevision: flag('--if-revision <N>', aboutRevision, whole) }),
+      flags: fields({ file, ifRevision: flag('--if-revision <N>', aboutRevision, nonNegativeInteger) }),
       run: (work, { path, ...flags }) =>
         use(work, flags, ({ registry }) => registry.delete(path, toOptions(flags)), ['registry/delete', path]),
     }),
@@ -138,7 +138,7 @@ function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] 
       summary: 'print a path and all keys below it, and then each change',
       flags: fields({
         file,
-        afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', whole),
+        afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', nonNegativeInteger),
       }),
       run: async (work, { path = '/', ...flags }) => {
         if (isAtConsole(work, flags)) {
@@ -224,7 +224,7 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
  * Runs a change that bypasses the node to which the guest is connected, and then reports it to that node's audit log.
  */
 async function reportChange(
-  { guest, terminal, timeoutMs }: GuestWork,
+  { guest, terminal, timeoutMs }: GuestCommandRuntime,
   [action, subject]: Change,
   run: () => Promise<void>,
 ): Promise<void> {
@@ -244,7 +244,7 @@ async function reportChange(
 
 /** Prints the keys below `path` and their changes, until the command is interrupted. */
 function watchKeys(
-  { terminal, print }: Work,
+  { terminal, print }: CommandRuntime,
   registry: Registry,
   path: string,
   options: { readonly afterRevision?: number },

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';
 
@@ -12,7 +12,7 @@ export interface VoterDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly storage: NodeStorage | undefined;
   readonly dial: DialChannel;
   /** Returns an id that no other voter or client has. */

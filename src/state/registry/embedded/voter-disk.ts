@@ -1,11 +1,11 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
-import { LogCheck, type LogCheckParts } from '../../../io/storage/log-check.js';
+import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-check.js';
 import type { Log, LogRecord } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { checkpointRecords, type VoterData } from './voter-records.js';
 
-type VoterCheckParts = Pick<LogCheckParts, 'clock' | 'logger' | 'rewrite'>;
+type VoterCheckParts = Pick<LogScrubberDeps, 'clock' | 'logger' | 'rewrite'>;
 
 /** Stores the records of a voter in order. After one write fails, all later writes fail too. */
 export interface VoterDisk {
@@ -19,7 +19,7 @@ export interface VoterDisk {
   /** Records the length of the log and the number of voters in the `LogMark`. */
   mark(voters: number): Promise<void>;
   /** Starts a background check for corruption and deleted files. The caller must stop it. */
-  startCheck?(parts: VoterCheckParts): LogCheck;
+  startCheck?(parts: VoterCheckParts): LogScrubber;
   close(): Promise<void>;
 }
 
@@ -92,8 +92,8 @@ export class LogDisk implements VoterDisk {
     await this.#state.stored();
   }
 
-  startCheck(parts: VoterCheckParts): LogCheck {
-    return new LogCheck({ ...parts, log: this.#log, subject: 'the log of this voter' });
+  startCheck(parts: VoterCheckParts): LogScrubber {
+    return new LogScrubber({ ...parts, log: this.#log, subject: 'the log of this voter' });
   }
 
   async close(): Promise<void> {

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
-import type { LogCheck } from '../../../io/storage/log-check.js';
+import type { LogScrubber } from '../../../io/storage/log-check.js';
 import { defaultRaftRules, type RaftEffects } from '../machine/raft/raft-effects.js';
 import { type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
 import { RaftMachine } from '../machine/raft/raft-machine.js';
@@ -58,7 +58,7 @@ export class VoterDriver {
   state: ReplicatedState;
   readonly #deps: VoterDeps;
   readonly #disk: VoterDisk;
-  readonly #check: LogCheck | undefined;
+  readonly #check: LogScrubber | undefined;
   readonly #peers: VoterPeers;
   readonly #listener: VoterListener;
   /** This voter's id, the id of the registry that it belongs to (`group`), and its current term and vote. */

@@ -4,7 +4,7 @@
  */
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { ClusterError } from '../../../base/errors.js';
-import { byMethod, byTag, findCapable, findLacking } from '../../../host/capabilities.js';
+import { byMethod, byTag, findCapable, findMissingCapability } from '../../../host/capabilities.js';
 import type { ResourceSource } from '../api.js';
 
 /** Tag of a service instance that resolves variables in secrets. */
@@ -21,7 +21,7 @@ export type Instances = () => Promise<readonly ServiceInstance[]>;
 
 /** Returns the nodes of these instances. Throws `incompatible` unless all support grace periods. */
 export function requireGraces(all: readonly ServiceInstance[]): readonly string[] {
-  if (all.length > 0 && findLacking(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
+  if (all.length > 0 && findMissingCapability(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
     ran: false,
   });
@@ -42,7 +42,7 @@ export async function findAbleToCompare(
 ): Promise<readonly string[] | undefined> {
   if (sources.every(({ before }) => before === undefined)) return findAbleToRead(sources, instances);
   const all = await instances();
-  if (findLacking(all, byTag(beforeTag)).length === 0) return undefined;
+  if (findMissingCapability(all, byTag(beforeTag)).length === 0) return undefined;
   return requireNodes(findCapable(all, byTag(beforeTag)), 'check that a resource is unchanged');
 }
 

@@ -2,9 +2,9 @@ import { call } from '../../../cluster/rpc/contract.js';
 import { isRecord } from '../../../config/faults.js';
 import { map, text } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
-import { ask } from '../../../host/operations/ask-nodes.js';
+import { callWire } from '../../../host/operations/ask-nodes.js';
 import { optional } from '../../../host/operations/inputs.js';
-import type { Asker, OperationRequest } from '../../../host/operations/operation-request.js';
+import type { Requester, OperationRequest } from '../../../host/operations/operation-request.js';
 import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';
 import type { ConnectionTest } from '../../../host/resource-kind.js';
 import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
@@ -95,7 +95,10 @@ export const test = {
 };
 
 /** Converts a request to sources. The file name includes the user, because the history shows it. */
-export function toSources(input: Pick<ResourceSource, 'text' | 'before'>, { name }: Asker): readonly ResourceSource[] {
+export function toSources(
+  input: Pick<ResourceSource, 'text' | 'before'>,
+  { name }: Requester,
+): readonly ResourceSource[] {
   return [
     {
       file: `console (${name})`,
@@ -117,5 +120,5 @@ export function commit<W extends Wire>(
   isConfirmed = false,
 ): Promise<WireOutput<W>> {
   const headers = isConfirmed ? {} : { [authorHeader]: caller.principal.name };
-  return ask(node.rpc, wire, input, { timeoutMs: 30_000, headers });
+  return callWire(node.rpc, wire, input, { timeoutMs: 30_000, headers });
 }

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { readSpelt } from '../../../config/similar-names.js';
+import { readAnySpelling } from '../../../config/similar-names.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { textToBytes } from '../../../base/text.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
@@ -19,7 +19,7 @@ export async function importCode(
   codeKey: string | undefined,
 ): Promise<object> {
   const refuse = (why: string): ClusterError => new ClusterError('unauthorized', `${field}: ${why}`);
-  const name = String(readSpelt(texts, field));
+  const name = String(readAnySpelling(texts, field));
   const file = files.get(name);
   if (file === undefined) throw new ClusterError('invalid-options', `${field}: give a module, such as !file meter.js`);
   if (codeKey === undefined) throw refuse('the node runs no code of documents: start it with SCALEBUS_CODE_KEY');

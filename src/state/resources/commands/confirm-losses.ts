@@ -1,5 +1,5 @@
 import { ClusterError, readField } from '../../../base/errors.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import type { CommitOptions, ResourceCommit } from '../api.js';
 import { readCommitOptions } from '../api/resource-changes.js';
 import { changeToLines } from './resource-lines.js';
@@ -12,7 +12,7 @@ const answerMs = 30_000;
  * `cancelled`. Without a reply the command continues, unless it is a purge.
  */
 export async function confirmLosses<Input>(
-  { terminal, json }: GuestWork,
+  { terminal, json }: GuestCommandRuntime,
   send: (input: Input) => Promise<ResourceCommit>,
   flags: CommitOptions & { readonly yes: boolean },
   toInput: (options: CommitOptions) => Input,

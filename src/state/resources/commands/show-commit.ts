@@ -1,6 +1,6 @@
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
-import type { GuestWork, Work } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';
 import { flag, toggle } from '../../../host/operations/inputs.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { NodeReport, ResourceCommit } from '../api.js';
@@ -29,7 +29,7 @@ export const waitFlag = flag('--wait', 'wait until each node has applied the cha
 
 /** Prints a commit, and with `wait` the reports of the nodes. */
 export async function showCommit(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   done: ResourceCommit,
   input: { readonly wait: boolean },
 ): Promise<void> {
@@ -44,7 +44,7 @@ export async function showCommit(
 }
 
 /** Prints reports. Throws unless all nodes are ready. */
-export function showReports({ print, hint }: Work, reports: readonly NodeReport[], message: string): void {
+export function showReports({ print, hint }: CommandRuntime, reports: readonly NodeReport[], message: string): void {
   for (const report of reports) print(report, reportToLines(report));
   for (const line of [...noticesToLines(reports), ...lagsToLines(reports), ...weakPointsToLines(reports)]) hint(line);
   const others = reports.filter(({ state }) => state !== 'ready' && state !== 'unused');

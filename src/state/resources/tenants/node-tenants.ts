@@ -1,7 +1,7 @@
 import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
-import { type Concern, concernsOf, listNames } from '../../../host/concerns.js';
+import { type Concern, healthOf, listNames } from '../../../host/concerns.js';
 import { registry } from '../../registry/feature.js';
 import type { ResourceCommit } from '../api.js';
 import { resourceService } from '../api/resource-changes.js';
@@ -41,7 +41,7 @@ export class NodeTenants {
     this.#deps = deps;
     this.#digest = digest;
     this.remover = new TenantRemover(deps);
-    concernsOf(deps.host).addCheck(() => [...this.#findOpenDoors(), ...this.#findHeldBack()]);
+    healthOf(deps.host).addCheck(() => [...this.#findOpenDoors(), ...this.#findHeldBack()]);
   }
 
   async list(): Promise<readonly TenantRow[]> {

@@ -3,9 +3,9 @@ import { sizeToText } from '../../../config/units.js';
 import { timeToText } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
-import type { GuestWork } from '../../../host/commands/command.js';
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
-import { flag, optional, toggle, whole } from '../../../host/operations/inputs.js';
+import { flag, optional, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { notForTenants, unchanged } from '../../../host/operations/tenant-call.js';
 import type { QuotaUse } from '../../../host/tenant-part.js';
@@ -16,7 +16,7 @@ const name = optional('the name of the tenant; the login of a tenant needs none'
 const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 days before the last one by default');
 const to = flag('--to <DAY>', 'the last day; today by default');
 const search = flag('--search <TEXT>', 'a part of user, action, subject or result');
-const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', whole);
+const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', nonNegativeInteger);
 /** Handling of a tenant's login. The input is restricted to its own `name`, so the output needs no filtering. */
 const tenants = { input: toOwnWish, output: unchanged, isLocal: true } as const;
 
@@ -99,7 +99,7 @@ function toOwnWish<Wish extends TenantWish>(given: Wish, tenant: string): Wish {
  * Prints the usage. If a node did not respond, throws after printing, so that a script does not bill from incomplete
  * rows.
  */
-function showUsage(work: GuestWork, report: UsageReport, { csv }: { readonly csv: boolean }): void {
+function showUsage(work: GuestCommandRuntime, report: UsageReport, { csv }: { readonly csv: boolean }): void {
   const cells = usageToCells(report.rows);
   work.print(report, csv ? cells.map((row) => row.join(',')) : alignCells(cells));
   if (report.lost.length > 0) {

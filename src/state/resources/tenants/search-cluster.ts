@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../../host/feature.js';
-import { askEach, type NodeAnswers } from '../../../host/operations/ask-nodes.js';
+import { callEachNode, type NodeResponses } from '../../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.js';
 import { lostNodesPath } from '../../registry/api/lost-nodes.js';
 import { registry } from '../../registry/feature.js';
@@ -25,7 +25,7 @@ export interface ClusterFindings {
 }
 
 /** The responses to a call on all nodes, and the nodes that could not be called. */
-export interface TenantAnswers<Answer> extends NodeAnswers<Answer> {
+export interface TenantAnswers<Answer> extends NodeResponses<Answer> {
   /** Nodes under `tenantNodesPath` that are offline, but not declared lost. */
   readonly away: readonly string[];
   /** Nodes under `tenantNodesPath` that are offline and declared lost. */
@@ -44,7 +44,7 @@ export async function askTenantNodes<W extends Wire>(
   const keys = host.api(registry);
   const [listed, lost] = await Promise.all([keys.children(tenantNodesPath), keys.children(lostNodesPath)]);
   const older = findOlderNodes(host.rpc.instances(resourceService.name));
-  const { answers, missing } = await askEach(host.rpc, wire, input, { timeoutMs });
+  const { answers, missing } = await callEachNode(host.rpc, wire, input, { timeoutMs });
   const known = new Set([...older, ...[...answers, ...missing].map(({ node }) => node)]);
   const gone = listed.filter((node) => !known.has(node));
   const away = gone.filter((node) => !lost.includes(node));

@@ -1,6 +1,6 @@
 import { errorText, withoutCode } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import { type RemoveThing, tenantParts, type TenantSearch } from '../../../host/tenant-part.js';
+import { type RemoveItem, tenantParts, type TenantSearch } from '../../../host/tenant-part.js';
 
 /** The number of items of one type (`what`) that a node has found for one tenant. */
 export interface FoundCount {
@@ -24,7 +24,7 @@ export interface NodeFindings {
 /** An item of a tenant's data, with the function that removes it. */
 export interface FoundThing {
   readonly what: string;
-  readonly remove: RemoveThing;
+  readonly remove: RemoveItem;
 }
 
 /** Maximum number of removable items that one search returns. The next search finds the rest. */

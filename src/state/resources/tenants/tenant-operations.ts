@@ -1,6 +1,6 @@
 import { fields } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
-import { defineGroup, type GuestWork } from '../../../host/commands/command.js';
+import { defineGroup, type GuestCommandRuntime } from '../../../host/commands/command.js';
 import { flag, required, toggle } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { showCommit, waitFlag } from '../commands/show-commit.js';
@@ -97,7 +97,7 @@ function reportToLines({ name: tenant, state, has, obstacles }: TenantReport): r
 }
 
 async function showRemoval(
-  work: GuestWork,
+  work: GuestCommandRuntime,
   first: TenantReport,
   input: { readonly yes: boolean; readonly wait: boolean },
 ): Promise<void> {

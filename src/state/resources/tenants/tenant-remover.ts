@@ -2,7 +2,7 @@ import { errorText, withoutCode } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { retryWhile } from '../../../base/time/retry.js';
 import { nextTurn, waitFor } from '../../../base/time/waiting.js';
-import { type Concern, concernsOf } from '../../../host/concerns.js';
+import { type Concern, healthOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { nodesOf } from '../../../host/operations/ask-nodes.js';
 import { registry } from '../../registry/feature.js';
@@ -67,7 +67,7 @@ export class TenantRemover {
   constructor(deps: TenantDeps) {
     this.#deps = deps;
     deps.runner.changes.add(() => this.#look());
-    concernsOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toConcerns));
+    healthOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toConcerns));
   }
 
   /** Handles a search request from another node. */

@@ -2,7 +2,7 @@ import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { AuditEntry } from '../../../host/audit-store.js';
-import { byMethod, findLacking } from '../../../host/capabilities.js';
+import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
 import type { Rows } from '../../../host/operations/paging.js';
 import type { QuotaUse } from '../../../host/tenant-part.js';
@@ -98,7 +98,7 @@ export const tenantWires = {
 
 /** Returns the nodes of older releases, which would admit a suspended tenant and retain the data of a removed one. */
 export function findOlderNodes(instances: readonly ServiceInstance[]): readonly string[] {
-  return findLacking(instances, byMethod(tenantWires.search.name));
+  return findMissingCapability(instances, byMethod(tenantWires.search.name));
 }
 
 /** Returns the nodes that support the tenant methods, or `undefined` if all do. Throws `incompatible` if none does. */

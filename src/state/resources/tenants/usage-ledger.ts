@@ -1,6 +1,6 @@
 import type { UsageMeter } from '../../../cluster/access/usage-meter.js';
 import { readField } from '../../../base/errors.js';
-import { FaultLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/fault-log.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
@@ -15,7 +15,7 @@ const table = 'tenant-usage-1';
  */
 export class UsageLedger {
   readonly #host: FeatureHost;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   /** Rows by tenant, and then by day. */
   readonly #rows = new Map<string, Map<string, UsageRow>>();
   /** Changes that are not stored yet, by storage key. `undefined` marks a deletion. */
@@ -26,7 +26,7 @@ export class UsageLedger {
   constructor(host: FeatureHost) {
     const { clock, logger } = host.parts;
     this.#host = host;
-    this.#faults = new FaultLog(clock, logger);
+    this.#faults = new WarningLog(clock, logger);
     this.#day = toDay(clock.wallMs());
     for (const [key, bytes] of host.storage?.state.table(table).entries() ?? []) this.#load(key, bytes);
     this.#dropOldDays();

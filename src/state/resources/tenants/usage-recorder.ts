@@ -1,7 +1,7 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
-import { FaultLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/fault-log.js';
 import { nodesOf } from '../../../host/operations/ask-nodes.js';
-import { devicesSort } from '../../../host/tenant-part.js';
+import { devicesItemType } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';
 import { resourceService } from '../api/resource-changes.js';
 import { kindOf } from '../stored-resource.js';
@@ -25,14 +25,14 @@ const searchMs = 60_000;
  */
 export class UsageRecorder {
   readonly #deps: TenantDeps;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   #cancelTimer: CancelTimer | undefined;
   #measuredHour: number | undefined;
 
   constructor(deps: TenantDeps) {
     const { clock, logger } = deps.host.parts;
     this.#deps = deps;
-    this.#faults = new FaultLog(clock, logger);
+    this.#faults = new WarningLog(clock, logger);
     deps.runner.changes.add(() => {
       if (this.#cancelTimer === undefined && this.#listTenants().size > 0) this.#save();
     });
@@ -82,7 +82,7 @@ export class UsageRecorder {
     for (const [tenant, revision] of this.#listTenants()) {
       // If the revision has changed, this may be a new tenant with the same name.
       if (before.get(tenant) !== revision) continue;
-      const devices = counts.get(tenant)?.[devicesSort] ?? 0;
+      const devices = counts.get(tenant)?.[devicesItemType] ?? 0;
       ledgerOf(host).add(tenant, { devices, storageBytes: sizes.get(tenant) ?? 0 });
     }
   }

@@ -1,4 +1,4 @@
-import { copiesOptionOf } from '../../../host/copies.js';
+import { replicationOptionOf } from '../../../host/copies.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import type { Sinks } from '../api.js';
@@ -14,5 +14,5 @@ export const nodeSinksOf = perNode('takers', (host) => new NodeSinks(host));
  * Returns `undefined` without replication (the option `copies`), in which case only the guarantees of the bus apply.
  */
 export function durablePublisherOf(node: Pick<HostNode, 'parts'>): Sinks | undefined {
-  return copiesOptionOf(node) === undefined ? undefined : nodeSinksOf(node);
+  return replicationOptionOf(node) === undefined ? undefined : nodeSinksOf(node);
 }

@@ -1,11 +1,11 @@
 import { ClusterError } from '../../../base/errors.js';
 import { Listeners, type Unlisten } from '../../../base/listeners.js';
-import { copiesOptionOf } from '../../../host/copies.js';
+import { replicationOptionOf } from '../../../host/copies.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hasMark, setMark } from '../../../host/join-marks.js';
-import { copiesCapability } from '../../../host/member-traits.js';
-import { concernsOf } from '../../../host/concerns.js';
+import { replicationCapability } from '../../../host/member-traits.js';
+import { healthOf } from '../../../host/concerns.js';
 import { perNode } from '../../../host/host-of.js';
 import { addReadinessCheck } from '../../../host/readiness.js';
 
@@ -14,7 +14,7 @@ const remedy = 'give it a data directory and the same value of copies as the oth
 const refusalText = `this node takes no clients, because it ${cause}: ${remedy}, or copies: 1 if it is alone again`;
 
 const refusalOf = perNode('refusal of clients', (host) => ({
-  isRefused: copiesOptionOf(host) === undefined && hasMark(host, 'without-copies'),
+  isRefused: replicationOptionOf(host) === undefined && hasMark(host, 'without-copies'),
   listeners: new Listeners<string>(),
 }));
 
@@ -25,7 +25,7 @@ const refusalOf = perNode('refusal of clients', (host) => ({
  */
 export function noteMissingCopies(host: FeatureHost): void {
   const { links, membership } = host.clusterParts;
-  if (copiesOptionOf(host) !== undefined) {
+  if (replicationOptionOf(host) !== undefined) {
     setMark(host, 'without-copies', false);
     setMark(host, 'alone', false);
     return;
@@ -56,7 +56,7 @@ export function noteMissingCopies(host: FeatureHost): void {
  * joined.
  */
 export function checkMayAcknowledge(node: Pick<HostNode, 'parts'>): void {
-  if (copiesOptionOf(node) !== undefined) return;
+  if (replicationOptionOf(node) !== undefined) return;
   watchLateJoin(node);
   if (refusalOf(node).isRefused) throw new ClusterError('invalid-options', refusalText);
 }
@@ -73,7 +73,7 @@ export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: 
 const watchLateJoin = perNode('late join', (host) => {
   const refusal = refusalOf(host);
   const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
-  concernsOf(host).addCheck(() => {
+  healthOf(host).addCheck(() => {
     if (refusal.isRefused) return [{ ...about, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];
     return hasPeerWithCopies(host) ? [{ ...about, kind: host.storage === undefined ? 'notice' : 'at-risk' }] : [];
   }, 'replicas');
@@ -83,5 +83,7 @@ const watchLateJoin = perNode('late join', (host) => {
 function hasPeerWithCopies({ clusterParts: { links } }: FeatureHost, beforeEpoch = Infinity): boolean {
   return links
     .links()
-    .some(({ peer }) => peer.role === 'peer' && peer.epoch < beforeEpoch && peer.capabilities.has(copiesCapability));
+    .some(
+      ({ peer }) => peer.role === 'peer' && peer.epoch < beforeEpoch && peer.capabilities.has(replicationCapability),
+    );
 }

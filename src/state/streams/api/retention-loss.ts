@@ -1,6 +1,6 @@
 import { durationToText, sizeToText } from '../../../config/units.js';
 import { limitsToLoss } from '../../../host/lowered-limits.js';
-import type { DataLoss, KeptLimits } from '../../../host/resource-kind.js';
+import type { DataLoss, RetentionLimits } from '../../../host/resource-kind.js';
 import type { StreamDefinition } from '../api.js';
 
 type Retained = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
@@ -20,7 +20,7 @@ export function findRetentionLoss(before: Retained, after: Retained, what = 'rec
   return { texts, limits: toLimits(before, before.partitions ?? 1) };
 }
 
-function toLimits({ retention = {}, whenFull }: Retained, partitions: number): KeptLimits {
+function toLimits({ retention = {}, whenFull }: Retained, partitions: number): RetentionLimits {
   const { ageMs, eventsPerTopic, untilAcknowledged } = retention;
   // With `whenFull: refuse`, nothing is deleted at these limits.
   const divide = (limit?: number): number | undefined =>

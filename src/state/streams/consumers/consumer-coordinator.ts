@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/logger.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { waitFor } from '../../../base/time/waiting.js';
-import type { Concerns } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/concerns.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerState } from '../machine/consumer-machine.js';
 import {
   bytesToConsumerState,
@@ -53,7 +53,7 @@ export interface ConsumerParts {
   readonly writeDeadLetter: Bury;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly counts: StreamCounts;
   /** Called each time the consumer's state has been stored, so its position may have advanced. */
   readonly onPosition: () => void;

@@ -1,7 +1,7 @@
 import type { ZoneOf } from '../../../host/zones.js';
 import type { KeyLimit } from '../../../base/time/rate-limit.js';
-import type { Concerns } from '../../../host/concerns.js';
-import type { CopiesOption } from '../../../host/copies.js';
+import type { NodeHealth } from '../../../host/concerns.js';
+import type { ReplicationOption } from '../../../host/copies.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { DegradedNodes } from '../../placement/api/degraded-nodes.js';
 import type { Registry } from '../../registry/api.js';
@@ -16,7 +16,7 @@ export interface CopyParts extends Pick<
   'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
 > {
   readonly local: LocalStreams;
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly degraded: DegradedNodes;
   /** When the streams of this node started, by `clock.now()`. */
   readonly startedAtMs: number;
@@ -32,7 +32,7 @@ export interface CopyParts extends Pick<
   readonly hostOf: (node: string) => string | undefined;
   readonly zoneOf: ZoneOf;
   /** The `copies` option of this node. */
-  readonly replicationOption: CopiesOption | undefined;
+  readonly replicationOption: ReplicationOption | undefined;
   /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string, timeoutMs?: number) => CopyPeer;

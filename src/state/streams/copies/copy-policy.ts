@@ -1,5 +1,5 @@
 import type { ClusterError } from '../../../base/errors.js';
-import { findLacking } from '../../../host/capabilities.js';
+import { findMissingCapability } from '../../../host/capabilities.js';
 import type { PartitionMove } from '../machine/partition-moves.js';
 import type { DataNode } from '../stream-directory.js';
 import { CopyChoice } from './copy-choice.js';
@@ -170,7 +170,7 @@ export class CopyPolicy {
 
   noteLeaving(): void {
     // A node of an earlier release would misread a term with two followers.
-    this.#isLeaving = findLacking(this.#parts.dataNodes(), ({ isCurrent }) => isCurrent).length === 0;
+    this.#isLeaving = findMissingCapability(this.#parts.dataNodes(), ({ isCurrent }) => isCurrent).length === 0;
     this.#rebalance = { kind: 'none' };
   }
 

@@ -1,7 +1,7 @@
 import { invariant } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
-import { keptFromOf } from '../../../io/storage/hidden-records.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
@@ -113,7 +113,7 @@ export class CopySender {
       session: this.#session,
       first,
       // Exclude hidden records. A follower would delete them as released, although the leader still has them.
-      released: Math.min(this.#held.released, keptFromOf(log)),
+      released: Math.min(this.#held.released, firstRetainedOf(log)),
       grace,
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,

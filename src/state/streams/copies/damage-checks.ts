@@ -1,4 +1,4 @@
-import { keptFromOf } from '../../../io/storage/hidden-records.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
 import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldStream } from './held-stream.js';
@@ -34,7 +34,7 @@ export class BackgroundCheck {
     const { clock, logger } = this.#parts;
     try {
       const { log, repairs } = this.#held;
-      const left = this.#left ?? { first: keptFromOf(log), next: log.end };
+      const left = this.#left ?? { first: firstRetainedOf(log), next: log.end };
       const { next, damaged } = await repairs.check(left, stepBytes);
       this.#hasFoundDamage ||= damaged.length > 0;
       this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
@@ -79,7 +79,7 @@ export class SuccessorCheck {
 
   async #stepAt(node: string): Promise<boolean> {
     const { log, row } = this.#held;
-    const first = this.#checked.get(node) ?? keptFromOf(log);
+    const first = this.#checked.get(node) ?? firstRetainedOf(log);
     if (first >= log.end) return true;
     if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
       this.#tellOfEarlier(node);

@@ -1,6 +1,6 @@
 import { invariant, must } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
-import { keptFromOf } from '../../../io/storage/hidden-records.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import { checkLeader } from './check-leader.js';
 import type { Confirmations } from './confirmations.js';
@@ -164,7 +164,7 @@ export class InSyncList {
     const [copy, ...others] = names;
     const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
     const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...partners };
-    await held.save({ terms: addTerm(row.terms, term, keptFromOf(log)) });
+    await held.save({ terms: addTerm(row.terms, term, firstRetainedOf(log)) });
     this.requireLeading();
   }
 

@@ -1,4 +1,4 @@
-import type { RecordChoice } from '../../../io/storage/machine/remove-records.js';
+import type { RecordFilter } from '../../../io/storage/machine/remove-records.js';
 import type {
   CleanedRecords,
   Durability,
@@ -84,7 +84,7 @@ export class OwnLog implements Log {
     this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
   }
 
-  async clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
+  async clean(from: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     return this.#log.clean?.(from, isNeeded);
   }
 

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { Listeners } from '../../../base/listeners.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { waitFor } from '../../../base/time/waiting.js';
-import { keptFromOf, readKept } from '../../../io/storage/hidden-records.js';
+import { firstRetainedOf, readRetained } from '../../../io/storage/hidden-records.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
 import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
 import { repairsLogName } from '../definition.js';
@@ -65,7 +65,7 @@ export class Repairs {
    * may be the leader after a rollback.
    */
   readKept(from: number): LogReader {
-    return this.#mend(readKept(this.#log, from), (damage) => this.#fetch(damage));
+    return this.#mend(readRetained(this.#log, from), (damage) => this.#fetch(damage));
   }
 
   /** Like `read`, but waits at corrupt records while a node that may have them is offline, for at most `patienceMs`. */
@@ -88,7 +88,7 @@ export class Repairs {
   async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
     const limit = Math.min(next, this.#log.end);
     if (first >= limit) return [];
-    const reader = this.#mend(readKept(this.#log, first), (damage) => Promise.resolve([damageAt(damage)]));
+    const reader = this.#mend(readRetained(this.#log, first), (damage) => Promise.resolve([damageAt(damage)]));
     try {
       return batchesBefore(await reader.next(updateBytes), limit);
     } finally {
@@ -118,7 +118,7 @@ export class Repairs {
 
   /** Deletes the repairs of records that the stream no longer retains. */
   async trim(): Promise<void> {
-    const first = keptFromOf(this.#log);
+    const first = firstRetainedOf(this.#log);
     if (this.#lost !== undefined && this.#lost.first < first) this.#lost.clear();
     if (this.#all.every(({ next }) => next > first)) return;
     await this.#withLog(async (log) => {

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
-import { findLacking } from '../../../host/capabilities.js';
+import { findMissingCapability } from '../../../host/capabilities.js';
 import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import type { CopyNames } from '../stream-directory.js';
@@ -275,7 +275,7 @@ export class ReplicatedLeader {
     const { stream } = this.#held.row;
     if (this.#trouble.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
     // Earlier releases do not announce their work, so their nodes count as able.
-    const earlier = findLacking(dataNodes(), ({ isCurrent }) => isCurrent);
+    const earlier = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
     const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
     return this.#electable.filter((name) => able.has(name));
   }

@@ -1,4 +1,4 @@
-import { readKept } from '../../../io/storage/hidden-records.js';
+import { readRetained } from '../../../io/storage/hidden-records.js';
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
 import { findTerm, type Term } from '../machine/term-history.js';
@@ -97,7 +97,7 @@ export class StreamMerger {
   async #scan(log: Log): Promise<void> {
     await log.stored();
     // Include hidden records. Otherwise a rollback would reveal a record that was merged twice.
-    await scanLog({ end: log.end, read: (from) => readKept(log, from) }, this.fork, ({ origin }) => {
+    await scanLog({ end: log.end, read: (from) => readRetained(log, from) }, this.fork, ({ origin }) => {
       if (origin !== undefined) this.addOrigin(origin);
     });
   }

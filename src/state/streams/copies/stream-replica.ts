@@ -1,7 +1,7 @@
 import { invariant } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import { classifyFailure } from '../../../base/failures.js';
-import { keptFromOf } from '../../../io/storage/hidden-records.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { partitionOf } from '../keeping.js';
@@ -489,7 +489,7 @@ export class StreamReplica {
     const isDoubtful =
       entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
-    const terms = addTerm(this.row.terms, term, keptFromOf(held.log));
+    const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
     await held.save({ terms, mended: this.#parts.store.damageId });
     held.noteTakeOver();
     this.#hasDiskFailed = false;

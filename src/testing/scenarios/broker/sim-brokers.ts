@@ -10,8 +10,8 @@ import { serveBroker } from '../../../features/broker/broker-service.js';
 import { otherNodesOf } from '../../../features/broker/cluster/other-nodes.js';
 import type { BrokerDevices } from '../../../features/broker/devices/device-view.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
-import { concernsOf } from '../../../host/concerns.js';
-import { copiesOf } from '../../../host/copies.js';
+import { healthOf } from '../../../host/concerns.js';
+import { replicationFactorOf } from '../../../host/copies.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
@@ -118,9 +118,9 @@ export class SimBrokers {
       packetBytesMax,
       counters,
       acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
-      concerns: concernsOf(node),
+      concerns: healthOf(node),
       otherNodes: otherNodesOf(node),
-      copies: copiesOf(node),
+      copies: replicationFactorOf(node),
       durablePublisher: durablePublisherOf(node),
       gate,
       devices: await this.openDevices?.(node),

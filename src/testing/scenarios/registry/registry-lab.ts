@@ -5,9 +5,9 @@ import { RegistryClient } from '../../../state/registry/client/registry-client.j
 import { EmbeddedBackend } from '../../../state/registry/embedded/embedded-backend.js';
 import { RegistryServer } from '../../../state/registry/embedded/registry-server.js';
 import type { VoterDriver } from '../../../state/registry/embedded/voter-driver.js';
-import { Concerns } from '../../../host/concerns.js';
+import { NodeHealth } from '../../../host/concerns.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { openDataFolder } from '../../../io/storage/data-folder.js';
+import { openDataDirectory } from '../../../io/storage/data-folder.js';
 import { seededSecrets } from '../../sim-cluster.js';
 import { SimNetwork } from '../../sim-network.js';
 import { Simulator } from '../../simulator.js';
@@ -34,14 +34,14 @@ export class RegistryLab {
   /** The leader of each term. */
   readonly leaders: Map<number, string> = new Map();
   /** Health warnings, shared by all voters. */
-  readonly concerns: Concerns;
+  readonly concerns: NodeHealth;
   readonly #snapshotBytes: number;
   #ids = 0;
 
   constructor(seed: number, voters: number, snapshotBytes = 4000) {
     this.simulator = new Simulator({ seed });
     this.network = new SimNetwork(this.simulator);
-    this.concerns = new Concerns(this.simulator);
+    this.concerns = new NodeHealth(this.simulator);
     this.channels = new SimChannels(this.network);
     this.firstVoters = Array.from({ length: voters }, (_, index) => `v${index}`);
     this.#snapshotBytes = snapshotBytes;
@@ -75,7 +75,7 @@ export class RegistryLab {
       error: (message, fields) => void this.errors.push({ name, message, error: fields?.['error'] }),
     };
     const secrets = seededSecrets(random.fork('storage'));
-    const storage = await openDataFolder({
+    const storage = await openDataDirectory({
       files: new SimFiles(disk),
       clock,
       logger: silentLogger,

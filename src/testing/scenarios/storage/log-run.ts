@@ -6,7 +6,7 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { type DataFolder, openDataFolder } from '../../../io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-folder.js';
 import { type SimOutcome, toOutcome } from '../../sim-scenario.js';
 import { Simulator } from '../../simulator.js';
 import { SimHost } from '../../simulator-host.js';
@@ -142,10 +142,10 @@ export class LogRun {
     this.#stateChecker.powerFailed();
   }
 
-  async #open(): Promise<DataFolder> {
+  async #open(): Promise<DataDirectory> {
     this.#host.revive();
     const random = this.#simulator.random.fork(`life ${(this.#life += 1)}`);
-    const folder = await openDataFolder({
+    const folder = await openDataDirectory({
       files: new SimFiles(this.#disk),
       clock: this.#host.clock,
       logger: silentLogger,
@@ -277,7 +277,7 @@ export class LogRun {
     }
   }
 
-  async #end(folder: DataFolder): Promise<void> {
+  async #end(folder: DataDirectory): Promise<void> {
     const way = this.#random.below(5);
     if (way === 0) {
       this.#counts.closes += 1;

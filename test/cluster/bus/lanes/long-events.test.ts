@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { keptBytesMax } from '../../../../src/base/bytes.js';
+import { retainedBytesMax } from '../../../../src/base/bytes.js';
 import { finishNow } from '../../../../src/base/time/slices.js';
 import { rememberBytes } from '../../../../src/io/codec/known-bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
@@ -18,7 +18,7 @@ describe('events that a lane sends without copying them', () => {
       group: { name: 'workers', strategy: 'oldest' },
     });
     await cluster.pass(2000);
-    const long = '0123456789a'.repeat(Math.ceil(keptBytesMax / 10));
+    const long = '0123456789a'.repeat(Math.ceil(retainedBytesMax / 10));
     const known = { long: long.repeat(2) };
     finishNow(rememberBytes(known, createMsgpackCodec().encode(known), false));
     const values = [
@@ -50,7 +50,7 @@ describe('events that a lane sends without copying them', () => {
       const got: unknown[] = [];
       cluster.node('b').bus.subscribe('/n', ({ value }) => void got.push(value), options);
       await cluster.pass(2000);
-      const long = '0123456789a'.repeat(Math.ceil(keptBytesMax / 10));
+      const long = '0123456789a'.repeat(Math.ceil(retainedBytesMax / 10));
       const known = { long };
       finishNow(rememberBytes(known, createMsgpackCodec().encode(known), false));
       for (const [round, value] of [known, long].entries()) {

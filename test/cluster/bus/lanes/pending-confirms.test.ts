@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.js';
-import { PendingConfirms, type Owed } from '../../../../src/cluster/bus/lanes/pending-confirms.js';
+import { PendingConfirms, type PendingConfirm } from '../../../../src/cluster/bus/lanes/pending-confirms.js';
 
 describe('bus/pending-confirms', () => {
   it('behaves like a map ordered by number, in whatever order entries end', () => {
@@ -13,7 +13,7 @@ describe('bus/pending-confirms', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 700, size: 'max' }), (steps) => {
         const pending = new PendingConfirms();
-        const model = new Map<number, Owed>();
+        const model = new Map<number, PendingConfirm>();
         let last = 0;
         for (const { kind, by } of steps) {
           if (kind === 'push') {
@@ -64,7 +64,7 @@ describe('bus/pending-confirms', () => {
   });
 });
 
-function owed(number: number): Owed {
+function owed(number: number): PendingConfirm {
   const confirming: ConfirmListener = {
     level: 'handled',
     settle: () => undefined,

@@ -12,8 +12,8 @@ import {
 } from '../../../../src/cluster/bus/machine/bus-frame.js';
 import {
   findInterestKey,
-  findLaneFault,
-  interestKeyToText,
+  findLaneError,
+  interestKeyToString,
   readHashes,
   readLaneInterest,
   readPatternInterest,
@@ -276,11 +276,11 @@ describe('protocol/bus interest rows', () => {
   it('determine whether any set of patterns fits in one row', () => {
     const many = (count: number, length: number): readonly string[] =>
       Array.from({ length: count }, (_, index) => `/${String(index).padEnd(length, 'x')}`);
-    assert.equal(findLaneFault(many(256, 20)), undefined);
-    assert.match(findLaneFault(many(257, 20)) ?? '', /257 patterns, more than 256/);
-    assert.match(findLaneFault(many(200, 200)) ?? '', /\d+ bytes of patterns, more than 16384/);
+    assert.equal(findLaneError(many(256, 20)), undefined);
+    assert.match(findLaneError(many(257, 20)) ?? '', /257 patterns, more than 256/);
+    assert.match(findLaneError(many(200, 200)) ?? '', /\d+ bytes of patterns, more than 16384/);
     for (const patterns of [many(256, 20), many(100, 150)]) {
-      assert.equal(findLaneFault(patterns), undefined);
+      assert.equal(findLaneError(patterns), undefined);
       assert.deepEqual(readLaneInterest(writeLaneInterest({ patterns, batchMax: 64 }))?.patterns, patterns);
     }
   });
@@ -294,7 +294,7 @@ describe('protocol/bus interest rows', () => {
       { kind: 'hashed', bucket: 7 },
       { kind: 'indexed', bucket: 1023, index: 2, pattern: '/d/*/x' },
     ] as const) {
-      assert.deepEqual(findInterestKey(interestKeyToText(key)), key);
+      assert.deepEqual(findInterestKey(interestKeyToString(key)), key);
     }
     for (const text of ['', 'z /a', 'e', 'x 1 /a', 'x a b /c']) assert.equal(findInterestKey(text), undefined, text);
   });

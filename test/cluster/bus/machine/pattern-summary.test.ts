@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { hashText } from '../../../../src/base/hash.js';
 import { findRandom, SeededRandom } from '../../../../src/base/random.js';
 import { matchesSegments, topicToSegments } from '../../../../src/base/topic.js';
-import { bucketOf, type InterestKey, interestKeyToText } from '../../../../src/cluster/bus/machine/interest-row.js';
+import { bucketOf, type InterestKey, interestKeyToString } from '../../../../src/cluster/bus/machine/interest-row.js';
 import { PatternSummary } from '../../../../src/cluster/bus/machine/pattern-summary.js';
 
 /** What another node knows of a summary. */
 class Reader {
   readonly told = new Map<string, { row: InterestKey; hash: number | undefined; count: number }>();
   readonly summary = new PatternSummary((row, hash, by) => {
-    const key = `${interestKeyToText(row)} ${hash}`;
+    const key = `${interestKeyToString(row)} ${hash}`;
     const count = (this.told.get(key)?.count ?? 0) + by;
     if (count === 0) this.told.delete(key);
     else this.told.set(key, { row, hash, count });
@@ -61,7 +61,7 @@ describe('a summary of patterns', () => {
       for (const rest of ['command', 'set/*', 'files/**']) summary.add(`/car/${id}/${rest}`);
     }
     assert.ok(summary.isComplete);
-    assert.equal(new Set([...told.values()].map(({ row }) => interestKeyToText(row))).size, 3 * 1024 + 32 + 2);
+    assert.equal(new Set([...told.values()].map(({ row }) => interestKeyToString(row))).size, 3 * 1024 + 32 + 2);
   });
 
   it('omits topics that would make one row too large', () => {

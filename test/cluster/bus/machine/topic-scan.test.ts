@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { array, assert as check, constantFrom, property } from 'fast-check';
 import { topicLengthMax, topicSegmentsMax } from '../../../../src/base/limits.js';
-import { findTopicFault, normalizeTopic, topicToSegments } from '../../../../src/base/topic.js';
+import { findTopicError, normalizeTopic, topicToSegments } from '../../../../src/base/topic.js';
 import { TopicScan } from '../../../../src/cluster/bus/machine/topic-scan.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
@@ -58,7 +58,7 @@ describe('protocol/bus/topic-scan', () => {
 
   function assertReads(topic: string): void {
     const isRead = scan.read(topic);
-    assert.equal(isRead, findTopicFault(topic) === undefined, JSON.stringify(topic));
+    assert.equal(isRead, findTopicError(topic) === undefined, JSON.stringify(topic));
     if (!isRead) return;
     const normal = normalizeTopic(topic);
     assert.equal(scan.normal, normal);

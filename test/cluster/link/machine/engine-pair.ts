@@ -5,7 +5,7 @@ import type { PayloadView } from '../../../../src/base/payload-view.js';
 import type {
   Interaction,
   Link,
-  LinkEnd,
+  LinkEndReason,
   Stream,
   StreamFault,
   StreamRequest,
@@ -202,7 +202,7 @@ export class Recorder implements StreamSink {
 }
 
 export const text: (value: string) => Uint8Array = textToBytes;
-export const lost = (reason: LinkEnd, written: boolean): string =>
+export const lost = (reason: LinkEndReason, written: boolean): string =>
   `lost ${reason} ${written ? 'written' : 'unwritten'}`;
 
 export function concat(parts: readonly Uint8Array[]): Uint8Array {

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import type { MemberLife } from '../../../../src/cluster/membership/machine/catalogue.js';
+import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.js';
 import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
 
 /** Records as the decoder makes them, with the usual prototype. */
@@ -27,7 +27,7 @@ const record = plain({
   bytes: fc.nat({ max: 65_536 }),
 }).map((drawn) => {
   const metadataVersion = Math.min(drawn.version, drawn.incarnation);
-  const life: MemberLife = {
+  const life: MemberGeneration = {
     name: drawn.name,
     epoch: drawn.epoch,
     address: drawn.address,

@@ -1,7 +1,7 @@
 import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { SeededRandom } from '../../../../src/base/random.js';
 import type { DatagramSeal } from '../../../../src/cluster/membership/machine/datagram-seal.js';
-import type { MemberLife } from '../../../../src/cluster/membership/machine/catalogue.js';
+import type { MemberGeneration } from '../../../../src/cluster/membership/machine/catalogue.js';
 import type { SwimEffects } from '../../../../src/cluster/membership/machine/swim-effects.js';
 import type { SwimSetup } from '../../../../src/cluster/membership/machine/swim-engine.js';
 import type { SwimMessage } from '../../../../src/cluster/membership/machine/messages.js';
@@ -127,6 +127,6 @@ type OfKind<Kind extends SwimMessage['kind']> = SwimMessage extends infer Messag
   : never;
 
 /** The life of a member with defaults. */
-export function life(name: string, epoch = 100, address = `${name}:1`): MemberLife {
+export function life(name: string, epoch = 100, address = `${name}:1`): MemberGeneration {
   return { name, epoch, address, wireMin: 1, wireMax: 1, metadataVersion: 0, metadataHash: 0, metadataBytes: 0 };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { toMonotonicMs } from '../../../../src/base/clock.js';
 import { SeededRandom } from '../../../../src/base/random.js';
-import { Balancer, type Candidate, moveLatency } from '../../../../src/cluster/rpc/machine/balance.js';
+import { Balancer, type Candidate, updateLatency } from '../../../../src/cluster/rpc/machine/balance.js';
 import { Breaker } from '../../../../src/cluster/rpc/machine/breaker.js';
 import { retryDefaults, RetryPolicy } from '../../../../src/cluster/rpc/machine/retry-policy.js';
 
@@ -128,8 +128,8 @@ describe('balancer', () => {
   });
 
   it('tracks rising latency quickly and falling latency slowly', () => {
-    assert.equal(moveLatency(0, 10), 10);
-    assert.equal(moveLatency(10, 110), 40);
-    assert.equal(moveLatency(40, 30), 39);
+    assert.equal(updateLatency(0, 10), 10);
+    assert.equal(updateLatency(10, 110), 40);
+    assert.equal(updateLatency(40, 30), 39);
   });
 });

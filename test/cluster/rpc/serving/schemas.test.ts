@@ -3,7 +3,7 @@ import { type } from 'arktype';
 import * as v from 'valibot';
 import * as z from 'zod';
 import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
-import type { SchemaFault } from '../../../../src/cluster/rpc/serving/schema-check.js';
+import type { SchemaIssue } from '../../../../src/cluster/rpc/serving/schema-check.js';
 import { ClusterError, mayHaveRun } from '../../../../src/base/errors.js';
 import { MemoryRpc } from '../../../../src/testing/scenarios/rpc/memory-rpc.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
@@ -71,7 +71,7 @@ describe('schemas', () => {
       const faultOf = async (promise: Promise<unknown>): Promise<{ error: ClusterError; paths: string[] }> => {
         const error = await settle(promise.catch((reason: unknown) => reason));
         assert.ok(error instanceof ClusterError && error.code === 'invalid-value', String(error));
-        const faults = error.details as readonly SchemaFault[];
+        const faults = error.details as readonly SchemaIssue[];
         return { error, paths: faults.map(({ path }) => path) };
       };
       assert.equal(await settle(client.put(good)), 42);

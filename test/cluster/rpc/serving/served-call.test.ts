@@ -4,7 +4,7 @@ import { CallScope } from '../../../../src/cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import { LiveList } from '../../../../src/base/collections/live-list.js';
 import type { ServedMethod } from '../../../../src/cluster/rpc/serving/registration.js';
-import { type AnswerPort, ServedCall } from '../../../../src/cluster/rpc/serving/served-call.js';
+import { type ResponsePort, ServedCall } from '../../../../src/cluster/rpc/serving/served-call.js';
 import type { CallOptions } from '../../../../src/cluster/rpc/service-types.js';
 import { TurnClock } from '../../../../src/cluster/rpc/turn-clock.js';
 import { TimerWheel } from '../../../../src/base/time/timer-wheel.js';
@@ -65,7 +65,7 @@ describe('a served call', () => {
     for (const inputWindow of [1, 4]) {
       it(`accepts a first item and all items for which it then gave credit, in a window of ${inputWindow}`, () => {
         let credit = 0;
-        const port: AnswerPort = {
+        const port: ResponsePort = {
           caller: 'x',
           credit: 0,
           item: () => undefined,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
@@ -36,7 +36,7 @@ describe('device records that fill the memory @slow', () => {
     cluster.kill('a', 'reset');
     await cluster.settle(fleet.start('a', { data: 'data' }));
     const { devices } = cluster.node('a');
-    const hasConcern = (): boolean => /records of devices/.test(JSON.stringify(concernsOf(cluster.node('a')).list()));
+    const hasConcern = (): boolean => /records of devices/.test(JSON.stringify(healthOf(cluster.node('a')).list()));
     assert.equal((await cluster.settle(devices.get('p/a'))).kept?.length, 1);
     await cluster.pass(1000);
     await assert.rejects(cluster.settle(devices.put('p/c', { settings: { long } })), refusal);

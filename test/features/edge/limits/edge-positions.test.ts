@@ -5,7 +5,7 @@ import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { readField } from '../../../../src/base/errors.js';
 import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { EdgePair } from '../edge-pair.js';
 
 /** A hub with 500 kB for the positions of each edge, and the three calls by which its edge can name a position. */
@@ -45,7 +45,7 @@ describe('an edge that makes up position names', () => {
       };
       for (let index = 0; index < 20; index += 1) await name(index);
       assert.deepEqual([await name(20), await name(0)], ['overloaded', 'taken']);
-      const concerns = concernsOf(pair.cluster.node('hub')).list();
+      const concerns = healthOf(pair.cluster.node('hub')).list();
       assert.ok(concerns.some(({ subject }) => subject === 'new logs of edge edge1'));
       await pair.append('edge', 'kept', ['after']);
       await pair.cluster.pass(3000);

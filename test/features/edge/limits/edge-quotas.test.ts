@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import type { Quotas } from '../../../../src/cluster/access/machine/quotas.js';
 import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { EdgePair } from '../edge-pair.js';
 
 async function start(quotas: Quotas): Promise<EdgePair> {
@@ -75,7 +75,7 @@ describe('the quotas of an edge', () => {
 
   it('skip a record that is too large, and report it', async () => {
     const pair = await start({ messageBytesMax: 100 });
-    const raise = mock.method(concernsOf(pair.cluster.node('hub')), 'raise');
+    const raise = mock.method(healthOf(pair.cluster.node('hub')), 'raise');
     await pair.append('edge', 'kept', [1, 'x'.repeat(200), 3]);
     await pair.cluster.pass(1000);
     assert.deepEqual(await pair.values('hub', 'all'), [1, 'gap: not-recorded', 3]);

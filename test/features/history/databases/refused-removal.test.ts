@@ -8,7 +8,7 @@ import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import type { HistoryEntry } from '../../../../src/features/history/api.js';
 import type { HistoryDatabase, Reading } from '../../../../src/features/history/databases/history-database.js';
 import { systems } from '../../../../src/features/history/databases/run-database-store.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
@@ -64,7 +64,7 @@ class Plant extends SimCluster {
 
   /** What `scalebus status` shows as lost. */
   get losses(): string {
-    const concerns = concernsOf(hostOf(this.any)).list();
+    const concerns = healthOf(hostOf(this.any)).list();
     return concerns.flatMap(({ kind, message }) => (kind === 'lost' ? [message] : [])).join();
   }
 

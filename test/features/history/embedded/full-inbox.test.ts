@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
@@ -27,7 +27,7 @@ async function listStored(history: LoneHistory): Promise<unknown[]> {
 }
 
 function listConcerns({ node }: LoneHistory): string[] {
-  return concernsOf(node)
+  return healthOf(node)
     .list()
     .map(({ subject }) => subject);
 }

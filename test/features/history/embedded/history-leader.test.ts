@@ -7,7 +7,7 @@ import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { soundDisk } from '../../../../src/testing/sim-disk.js';
 import { streams } from '../../../../src/state/streams/feature.js';
@@ -198,7 +198,7 @@ describe('the leader of an embedded history', () => {
     await assert.rejects(history.compact(), { code: 'disk-full' });
     await history.cluster.pass(20_000);
     const concerns = (): readonly string[] =>
-      concernsOf(history.node)
+      healthOf(history.node)
         .list()
         .map(({ subject }) => subject);
     assert.ok(concerns().includes('the compaction of history test'), concerns().join());
@@ -221,7 +221,7 @@ describe('the leader of an embedded history', () => {
     await history.cluster.pass(6000);
     assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs, 2)]);
     assert.match((await history.notes()).join(), /from 2025-12-30T00:00:00.000Z to \S+ stored data was lost/);
-    assert.equal(concernsOf(history.node).list()[0]?.kind, 'lost');
+    assert.equal(healthOf(history.node).list()[0]?.kind, 'lost');
   });
 
   for (const part of ['commits', 'inbox']) {
@@ -275,7 +275,7 @@ describe('the leader of an embedded history', () => {
       // Only the end of an erasure is followed by a flush, and this caller does not wait for it.
       const cancel = new CancelSource();
       const refused = assert.rejects(history.store.compact(cancel));
-      await cluster.until(() => concernsOf(history.node).list()[0]?.kind === 'lost');
+      await cluster.until(() => healthOf(history.node).list()[0]?.kind === 'lost');
       cancel.cancel(new ClusterError('cancelled', 'enough'));
       await cluster.settle(refused);
       await cluster.pass(6000);

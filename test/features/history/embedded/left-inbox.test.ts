@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const inbox = 'history.default.inbox';
@@ -13,7 +13,7 @@ describe('the inbox of a history whose option was removed', () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const subjects = async (): Promise<string[]> => {
       await cluster.pass(61_000);
-      const concerns = concernsOf(cluster.node('a')).list();
+      const concerns = healthOf(cluster.node('a')).list();
       return concerns.map(({ subject }) => subject);
     };
     await cluster.settle(cluster.start('a', { data: 'data', history: true }));

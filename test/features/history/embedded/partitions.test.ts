@@ -8,7 +8,7 @@ import { findDevicePartition } from '../../../../src/features/history/embedded/p
 import { shareMetrics, createStoreMetrics } from '../../../../src/features/history/embedded/store-metrics.js';
 import type { HistoryOptions } from '../../../../src/features/history/options.js';
 import { SimHistoryCounts } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { streams } from '../../../../src/state/streams/feature.js';
@@ -285,7 +285,7 @@ describe('an embedded history with partitions', function partitions() {
       await site.write([one, two], 0);
       await site.ask(site.stop('a'));
       await site.add({ partitions: other });
-      const messages = concernsOf(site.node('a'))
+      const messages = healthOf(site.node('a'))
         .list()
         .map(({ message }) => message);
       assert.match(messages.join(), new RegExp(`stored with partitions: ${stored}, .* export the readings`));

@@ -1,4 +1,4 @@
-import { type Concern, concernsOf } from '../../../../src/host/concerns.js';
+import { type Concern, healthOf } from '../../../../src/host/concerns.js';
 import type { HttpAnswer } from '../../../../src/features/rules/api/rule-services.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
@@ -76,7 +76,7 @@ export class ReceiverSite {
   }
 
   findConcerns(wanted: Concern['kind']): readonly Concern['subject'][] {
-    const all = this.plant.running.flatMap((name) => concernsOf(this.plant.node(name)).examine());
+    const all = this.plant.running.flatMap((name) => healthOf(this.plant.node(name)).examine());
     return all.filter(({ kind }) => kind === wanted).map(({ subject }) => subject);
   }
 

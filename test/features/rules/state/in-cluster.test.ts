@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { defineService } from '../../../../src/cluster/rpc/contract.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
@@ -112,7 +112,7 @@ describe('stateful rules in a cluster', () => {
       await countsAt('a'),
       apart.map((count) => (count === 1 ? 2 : 3)),
     );
-    const concerns = names.flatMap((name) => concernsOf(cluster.node(name)).list());
+    const concerns = names.flatMap((name) => healthOf(cluster.node(name)).list());
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
   });
 

@@ -6,7 +6,7 @@ import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-al
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
-import { Concerns, concernsOf } from '../../../../src/host/concerns.js';
+import { NodeHealth, healthOf } from '../../../../src/host/concerns.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -88,7 +88,7 @@ describe('a rule with large values', () => {
   });
 
   it('raises a warning with the fix at keysMax', async () => {
-    const concerns = new Concerns({ wallMs: () => 0 });
+    const concerns = new NodeHealth({ wallMs: () => 0 });
     const rule = await LocalRule.start(alarm, { host: { concerns }, keysMax: 48 });
     await fill(rule, { hot: true });
     const [{ kind, subject, message, remedy } = assert.fail('no concern')] = concerns.list();
@@ -165,7 +165,7 @@ describe('a rule with large values', () => {
     );
     cluster.node('a').bus.publish('/in/new', { hot: true, note });
     await cluster.pass(1000);
-    const concern = concernsOf(cluster.node(rules.ownerOf('new') ?? ''))
+    const concern = healthOf(cluster.node(rules.ownerOf('new') ?? ''))
       .list()
       .find(({ subject }) => subject === 'rule r');
     assert.match(concern?.remedy ?? '', /max-old-space-size/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
 import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { startFleet } from '../../devices/directory/fleet-fixture.js';
@@ -47,7 +47,7 @@ describe('a rule that starts', () => {
     for (let count = 0; count < 3; count += 1) device.say('report', { t: 95 });
     const listConcerns = (): string[] =>
       cluster.running
-        .flatMap((name) => concernsOf(cluster.node(name)).examine())
+        .flatMap((name) => healthOf(cluster.node(name)).examine())
         .flatMap(({ kind, subject, message }) => (subject.includes('rule r') ? `${kind}: ${message}` : []));
     assert.deepEqual(await alarmsAfter(cluster, 2000), []);
     assert.match(listConcerns().join('\n'), /^at-risk: .* of p\/a,[^\n]*$/);

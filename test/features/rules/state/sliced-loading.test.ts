@@ -3,7 +3,7 @@ import { toScopedRequest } from '../../../../src/features/rules/scoped-alarms.js
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
 import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
 import type { PlacementRole } from '../../../../src/state/placement/api.js';
-import type { RightHolder } from '../../../../src/host/operations/operation-request.js';
+import type { PermissionHolder } from '../../../../src/host/operations/operation-request.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -41,7 +41,7 @@ describe('a rule that reads its stored keys', () => {
   });
 
   it('does not report an unread alarm as nonexistent to an account with a scope', async () => {
-    const caller = { deviceScope: [], principal: { scope: {} } } as unknown as RightHolder;
+    const caller = { deviceScope: [], principal: { scope: {} } } as unknown as PermissionHolder;
     const page = { alarms: [], total: 0, partial: true, moving: true } as const;
     await assert.rejects(
       toScopedRequest({ rule: 'r', key: 'k' }, caller, async () => page),

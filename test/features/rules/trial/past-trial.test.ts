@@ -4,7 +4,7 @@ import { CancelSource } from '../../../../src/base/cancel.js';
 import { toWallMs } from '../../../../src/base/clock.js';
 import { parsePattern } from '../../../../src/base/topic.js';
 import { PastEvents } from '../../../../src/features/rules/trial/past-events.js';
-import { ask } from '../../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../../src/host/operations/ask-nodes.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import type { PastRequest, PastResult, PastRun } from '../../../../src/features/rules/trial/past-answers.js';
@@ -52,7 +52,7 @@ class Past {
     const input = { text: '', from: this.startMs, ...request };
     return settleLoading(
       this.plant.simulator,
-      ask(this.plant.node('a').rpc, wire, input, { node: 'a', timeoutMs: 60_000 }),
+      callWire(this.plant.node('a').rpc, wire, input, { node: 'a', timeoutMs: 60_000 }),
     );
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type FrameAnswer, PacketFramer } from '../../../../src/io/mqtt/machine/packet-framer.js';
+import { type FrameAction, PacketFramer } from '../../../../src/io/mqtt/machine/packet-framer.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('a packet framer', () => {
@@ -85,7 +85,7 @@ describe('a packet framer', () => {
   });
 });
 
-function keep(into: Uint8Array[], answer: FrameAnswer = 'more'): (packet: Uint8Array) => FrameAnswer {
+function keep(into: Uint8Array[], answer: FrameAction = 'more'): (packet: Uint8Array) => FrameAction {
   return (packet) => {
     into.push(Uint8Array.from(packet));
     return answer;

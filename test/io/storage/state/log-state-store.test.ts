@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { DataFolder } from '../../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../../src/io/storage/data-folder.js';
 import { collectGarbage } from '../../../collect-garbage.js';
 import { openRealFolder } from '../real-folder.js';
 
 describe('the tables of a state store', () => {
   const value = Uint8Array.of(1);
   let path: string;
-  let folder: DataFolder;
+  let folder: DataDirectory;
 
   beforeEach(async () => {
     path = mkdtempSync(join(tmpdir(), 'scalebus-state-'));

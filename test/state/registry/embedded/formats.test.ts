@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { NodeClock } from '../../../../src/io/nodejs/node-clock.js';
-import { openFolderAt } from '../../../../src/io/nodejs/node-storage.js';
+import { openDataDirectoryAt } from '../../../../src/io/nodejs/node-storage.js';
 import { commitRecord } from '../../../../src/state/registry/embedded/voter-records.js';
 import { type ClusterNode, createNode } from '../../../../src/index.js';
 
@@ -34,7 +34,11 @@ describe('registry/embedded: files of format 1', function formats() {
   });
 
   it('treats a commit index beyond the last entry as corruption, not as a broken invariant', async () => {
-    const folder = await openFolderAt(data, { clock: new NodeClock(), logger: silentLogger, metrics: noMetrics });
+    const folder = await openDataDirectoryAt(data, {
+      clock: new NodeClock(),
+      logger: silentLogger,
+      metrics: noMetrics,
+    });
     const log = await folder.logs.open('registry-0', { durability: 'synced' });
     log.append(commitRecord(1000));
     await log.stored();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/base/logger.js';
-import { Concerns } from '../../../../src/host/concerns.js';
+import { NodeHealth } from '../../../../src/host/concerns.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.js';
 import { IndexTable } from '../../../../src/state/streams/capacity/index-table.js';
@@ -16,7 +16,7 @@ function createCapacity() {
     liveBytes: tables.reduce((sum, { bytes }) => sum + bytes, rest.percent * percentBytes),
     limitBytes: 100 * percentBytes,
   });
-  const concerns = new Concerns(new Simulator({ seed: 1 }));
+  const concerns = new NodeHealth(new Simulator({ seed: 1 }));
   const capacity = new IndexCapacity({ readHeap, concerns, logger: silentLogger, metrics: noMetrics });
   const open = (stream: string) => {
     const table = new IndexTable<number>({ stream, capacity }, { kind: 'ids', onEvicted: () => true });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { firstValueFrom, from } from 'rxjs';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/index.js';
 import type { EventStream } from '../../../../src/state/streams/api.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
@@ -168,7 +168,7 @@ describe('a consumer', () => {
     await cluster.settle(cluster.stop('b'));
     orders.consumer('billing', { deadLetter: 'failed', retry: { attempts: 1 } }).handle(() => assert.fail());
     await cluster.settle(orders.append('bad'));
-    const concerns = concernsOf(cluster.node('a'));
+    const concerns = healthOf(cluster.node('a'));
     const isRaised = () =>
       concerns.list().some(({ subject }) => subject.startsWith('dead letters of consumer billing'));
     await cluster.until(isRaised);

@@ -15,7 +15,7 @@ import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { finishSoon } from '../../../../io/codec/codec-queue.js';
 import { textToBytesInSlices } from '../../../../io/codec/text-bytes.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
-import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
+import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { clickHouseToken } from './clickhouse-token.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
@@ -131,7 +131,11 @@ async function checkPort(settings: HttpSettings, server: BridgeServer, context: 
   (await context.dial(first, port)).destroy();
 }
 
-async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<HttpAnswer> {
+async function checkHealth(
+  settings: HttpSettings,
+  server: BridgeServer,
+  context: BridgeContext,
+): Promise<HttpResponse> {
   const { healthPath } = settings;
   const client = openClient(context);
   try {

@@ -1,6 +1,6 @@
 import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import { toJson } from '../../../../base/plain-json.js';
-import type { HttpAnswer } from '../../../../io/http-client/http-client.js';
+import type { HttpResponse } from '../../../../io/http-client/http-client.js';
 import type { Refusal } from '../outcome.js';
 
 /**
@@ -14,7 +14,7 @@ const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|3
 const documentError = /^(?:\w*pars\w+|mapper|strict_dynamic_mapping|invalid_index_name)_exception$/;
 
 /** Classifies an error response. Throws if the content of the request is certainly not the cause. */
-export function toRefusal(answer: HttpAnswer, wallMs: number): Refusal {
+export function toRefusal(answer: HttpResponse, wallMs: number): Refusal {
   const { status, text, retryAfter } = answer;
   const reason = describe(answer);
   if (status === 413) return { kind: 'too-large', reason };
@@ -34,7 +34,7 @@ export function dropToRefusal(error: unknown): Refusal {
 }
 
 /** Converts a response to a server error, with the delay from `Retry-After`. */
-export function toError(answer: HttpAnswer, wallMs: number): ClusterError {
+export function toError(answer: HttpResponse, wallMs: number): ClusterError {
   const { status, retryAfter = '' } = answer;
   const retryAfterMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - wallMs;
   const code = status === 401 || status === 403 ? 'unauthorized' : 'unavailable';
@@ -56,7 +56,7 @@ export function readBulkItem(item: unknown): Refusal | undefined {
   return { kind: isDocument ? 'refused' : 'unclear', reason };
 }
 
-function describe({ status, text }: HttpAnswer): string {
+function describe({ status, text }: HttpResponse): string {
   const detail =
     status < 400
       ? 'a bridge does not follow redirects, so use the final URL'

@@ -16,7 +16,11 @@ import type {
 import type { Resolved } from '../../../../config/field.js';
 import type { listenerLimits } from '../../listeners/options.js';
 import type { Connection } from '../../../../io/transport/connections.js';
-import { type Stranger, StrangerLimit, type StrangerParts } from '../../../../io/transport/stranger-limit.js';
+import {
+  type UnauthenticatedConnection,
+  UnauthenticatedLimit,
+  type UnauthenticatedLimitDeps,
+} from '../../../../io/transport/stranger-limit.js';
 
 /** The settings of a network component. They can change while it runs, so they are read on each use. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {
@@ -79,16 +83,16 @@ export class ComponentContext {
     requestsFailed: 0,
   };
   readonly #log: LimitedLog;
-  readonly #strangers: StrangerLimit;
+  readonly #strangers: UnauthenticatedLimit;
   #settings: ComponentSettings;
 
-  constructor(parts: StrangerParts & { readonly random: Random }, settings: ComponentSettings) {
+  constructor(parts: UnauthenticatedLimitDeps & { readonly random: Random }, settings: ComponentSettings) {
     this.clock = parts.clock;
     this.random = forkNext(parts.random, 'listener');
     this.#log = new LimitedLog(parts.logger, parts.clock);
     this.#settings = settings;
     const readBytesMax = (): number => Math.max(strangerBytesMax, 2 * this.#settings.messageBytesMax);
-    this.#strangers = new StrangerLimit(parts, {
+    this.#strangers = new UnauthenticatedLimit(parts, {
       port: 'devices',
       get extraBytesMax() {
         return readBytesMax();
@@ -129,7 +133,7 @@ export class ComponentContext {
    * Tracks a new connection as unauthenticated until it has logged in. Reports and returns `undefined` if there is no
    * capacity.
    */
-  enter(connection: Connection): Stranger | undefined {
+  enter(connection: Connection): UnauthenticatedConnection | undefined {
     const { remote } = connection;
     const { connections } = this.counters;
     const { clientsMax, authenticate, needsLogin = false } = this.#settings;

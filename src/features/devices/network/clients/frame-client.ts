@@ -13,7 +13,7 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.js';
 import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 /** A transport that carries whole frames to and from one peer. */
 export interface FrameWire {
@@ -23,7 +23,7 @@ export interface FrameWire {
    * The connection's slot among the unauthenticated clients. It is released when the hook admits the client, or when
    * its first message is accepted.
    */
-  readonly stranger?: Stranger | undefined;
+  readonly stranger?: UnauthenticatedConnection | undefined;
   /** Frames end with a delimiter and cannot contain arbitrary bytes, so file chunks are sent in Base64. */
   readonly hasDelimiter?: boolean;
   /** Sends a frame. Throws the errors that `DeviceClient.send` rejects with. */

@@ -7,14 +7,14 @@ import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 /** Serves one transport on accepted connections, and counts them in the counter `connections`. */
 export interface ConnectionService {
   /** Clients that reconnect when they lose their connection. */
   readonly clients?: ReadonlySet<DeviceClient>;
   /** The service MUST call `leave` on `stranger` when the client has logged in or disconnected. */
-  onConnection(connection: Connection, stranger: Stranger): void;
+  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void;
   stop(): void;
 }
 

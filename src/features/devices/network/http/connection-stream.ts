@@ -2,12 +2,12 @@ import { Duplex } from 'node:stream';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { IdleTimer } from '../clients/idle-timer.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 /** Wraps a connection as a Node.js stream, so that `node:http` and `ws` also run on the simulated network. */
 export class ConnectionStream extends Duplex {
   readonly connection: Connection;
-  readonly stranger: Stranger;
+  readonly stranger: UnauthenticatedConnection;
   /** Ends the connection of a client that is too slow. */
   readonly deadline: IdleTimer;
   /** The number of requests that have no response yet. */
@@ -16,7 +16,7 @@ export class ConnectionStream extends Duplex {
   isRejected = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(context: ComponentContext, connection: Connection, stranger: Stranger) {
+  constructor(context: ComponentContext, connection: Connection, stranger: UnauthenticatedConnection) {
     super({ allowHalfOpen: false, decodeStrings: true });
     this.connection = connection;
     this.stranger = stranger;

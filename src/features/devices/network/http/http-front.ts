@@ -7,7 +7,7 @@ import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 /** Max pipelined requests of one connection that await their responses. */
 export const pipelinedMax = 64;
@@ -28,7 +28,7 @@ export class HttpFront {
     });
   }
 
-  add(connection: Connection, stranger: Stranger): void {
+  add(connection: Connection, stranger: UnauthenticatedConnection): void {
     const { counters } = this.#context;
     const stream = new ConnectionStream(this.#context, connection, stranger);
     counters.connections = this.#streams.add(stream).size;

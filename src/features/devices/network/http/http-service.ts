@@ -18,7 +18,7 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
 import { findQuery, HttpFront, pipelinedMax, readCredentials, turnAway } from './http-front.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 type Answer = NonNullable<TransportMessage['response']>;
 
@@ -51,7 +51,7 @@ export class HttpService implements ConnectionService {
     });
   }
 
-  onConnection(connection: Connection, stranger: Stranger): void {
+  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
     this.#front.add(connection, stranger);
   }
 

@@ -10,10 +10,10 @@ import { type Credentials, credentialsToAttempt } from '../clients/request-clien
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, turnAway } from './http-front.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
-import { answerPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
+import { respondToPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
 
 /**
  * Serves devices over WebSocket. Each WebSocket message is one frame. A device gets text messages if its last message
@@ -49,7 +49,7 @@ export class WebSocketService implements ConnectionService {
     return this.#clients;
   }
 
-  onConnection(connection: Connection, stranger: Stranger): void {
+  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
     this.#front.add(connection, stranger);
   }
 
@@ -73,7 +73,7 @@ export class WebSocketService implements ConnectionService {
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
       limitFrames(socket, this.#reading);
-      answerPings(socket);
+      respondToPings(socket);
       const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
       this.#clients.add(client);
       client.allows = admission.allows;

@@ -3,7 +3,7 @@ import { after } from '../../../../base/clock.js';
 import { bytesToText } from '../../../../base/text.js';
 import { whenOverdue } from '../../../../base/time/when-overdue.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 import { type Accept, admitAll, type ComponentContext, pausedText } from '../clients/component-context.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { joinBytes } from '../framing/byte-window.js';
@@ -29,7 +29,7 @@ export class ModemService implements ConnectionService {
     });
   }
 
-  onConnection(connection: Connection, stranger: Stranger): void {
+  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
     const { clock, settings, counters } = this.#context;
     if (settings.paused) {
       this.#context.reportDrop(connection.remote, pausedText);

@@ -1,5 +1,5 @@
 import { ClusterError, errorText } from '../../../../base/errors.js';
-import { type ClientLogin, serverCodeToText } from '../../../../io/mqtt/machine/client/client-packets.js';
+import { type ClientLogin, describeServerCode } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type {
@@ -185,7 +185,7 @@ export class BrokerClient implements DeviceClient {
     this.#unconfirmed.delete(command);
     if (code === 0) command.resolve();
     else {
-      const why = code < 0x80 ? 'no client subscribes to it' : serverCodeToText(code);
+      const why = code < 0x80 ? 'no client subscribes to it' : describeServerCode(code);
       command.reject(new ClusterError('unavailable', `the broker did not deliver ${command.message.topic}: ${why}`));
     }
   }

@@ -1,4 +1,4 @@
-import { filtersOverlap, findTopicFault } from '../../../../io/mqtt/machine/topic-filter.js';
+import { filtersOverlap, findTopicError } from '../../../../io/mqtt/machine/topic-filter.js';
 
 /**
  * Generates narrow filters to find the retained messages that a broker has dropped from a large result. MQTT cannot
@@ -24,7 +24,7 @@ export class NarrowFilters {
   /** Records a topic. Returns false if it is already known. */
   add(topic: string): boolean {
     if (this.#topics.has(topic)) return false;
-    const isUsable = topic.length <= topicCharactersMax && findTopicFault(topic) === undefined;
+    const isUsable = topic.length <= topicCharactersMax && findTopicError(topic) === undefined;
     if (!isUsable || this.#topics.size >= topicsMax) return true;
     this.#topics.add(topic);
     const [first, ...levels] = topic.split('/', levelsMax);

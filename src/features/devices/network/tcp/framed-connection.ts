@@ -4,13 +4,13 @@ import type { ClientEnd, Framing } from '../../api/device.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import { Framer } from '../framing/framer.js';
-import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
 export interface FramedOptions {
   readonly framing: Framing;
   readonly user?: string | undefined;
   /** The slot of an accepted connection among the unauthenticated clients, until it logs in. */
-  readonly stranger?: Stranger;
+  readonly stranger?: UnauthenticatedConnection;
   readonly onEnd: (end: ClientEnd) => void;
 }
 

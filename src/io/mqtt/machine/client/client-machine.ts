@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../../../base/bytes.js';
-import { type FrameAnswer, PacketFramer } from '../packet-framer.js';
+import { type FrameAction, PacketFramer } from '../packet-framer.js';
 import { type MqttLevel, noProperties, type Properties, type PublishPacket, type SubscribeFilter } from '../packets.js';
 import { readPublishStart } from '../read-packet.js';
 import { codes } from '../reason-codes.js';
@@ -9,7 +9,7 @@ import {
   type ClientLogin,
   type ClientMessage,
   readServerPacket,
-  serverCodeToText,
+  describeServerCode,
   writeConnect,
   writeSubscribe,
 } from './client-packets.js';
@@ -41,7 +41,7 @@ export interface ClientEffects<Token> {
 }
 
 /** A pending `subscribe` call, which can span several SUBSCRIBE packets. */
-interface Subscribing {
+interface PendingSubscribe {
   /** Identifier of the first packet, which also identifies the call. */
   readonly packetId: number;
   /** SUBACK codes by packet identifier. The value is `undefined` until that SUBACK arrives. */
@@ -86,15 +86,15 @@ export class ClientMachine<Token> {
    * Pending `subscribe` calls, by the identifier of each of their packets. All identifiers of a call stay reserved
    * until its last SUBACK.
    */
-  readonly #subscribing = new Map<number, Subscribing>();
+  readonly #subscribing = new Map<number, PendingSubscribe>();
   /** The protocol level, and the limits that the server announced in its CONNACK properties (`terms`). */
   readonly #server: { readonly level: MqttLevel; terms: Properties };
   #state: 'connecting' | 'open' | 'ended' = 'connecting';
   #keepAliveMs: number;
   #lastId = 0;
   /** Number of PINGREQ packets that await their PINGRESP. */
-  #pings = 0;
-  #pingedMs: number;
+  #pendingPings = 0;
+  #lastPingMs: number;
   /** Start of the response timeout: when the server last sent bytes, or when a response became outstanding. */
   #silentSinceMs: number;
 
@@ -103,7 +103,7 @@ export class ClientMachine<Token> {
     this.#effects = effects;
     this.#server = { level: login.level, terms: noProperties };
     this.#keepAliveMs = login.keepAlive * 1000;
-    this.#pingedMs = nowMs;
+    this.#lastPingMs = nowMs;
     this.#silentSinceMs = nowMs;
     this.#framer = new PacketFramer(limits.packetBytesMax);
     this.#framer.onLarge = (start) => this.#skip(start);
@@ -122,7 +122,7 @@ export class ClientMachine<Token> {
 
   /** True while a response from the server is outstanding. */
   get isWaiting(): boolean {
-    return this.#state === 'connecting' || this.#inFlight.size + this.#subscribing.size + this.#pings > 0;
+    return this.#state === 'connecting' || this.#inFlight.size + this.#subscribing.size + this.#pendingPings > 0;
   }
 
   /** Token of the oldest unacknowledged message. */
@@ -132,7 +132,7 @@ export class ClientMachine<Token> {
 
   /** Time at which `tick` must be called next, or `Infinity`. */
   get nextMs(): number {
-    return this.#state === 'ended' ? Infinity : Math.min(this.#deadlineMs, this.#pingMs);
+    return this.#state === 'ended' ? Infinity : Math.min(this.#deadlineMs, this.#nextPingMs);
   }
 
   takeOutput(): Uint8Array | undefined {
@@ -145,7 +145,7 @@ export class ClientMachine<Token> {
   receive(nowMs: number, bytes: Uint8Array): void {
     if (this.#state === 'ended') return;
     this.#silentSinceMs = nowMs;
-    if (this.#framer.push(bytes, this.#take) === 'malformed') this.#failProtocol();
+    if (this.#framer.push(bytes, this.#onPacket) === 'malformed') this.#failProtocol();
   }
 
   /**
@@ -155,13 +155,13 @@ export class ClientMachine<Token> {
   tick(nowMs: number, isPaused = false): void {
     if (isPaused) this.#silentSinceMs = nowMs;
     if (nowMs >= this.#deadlineMs) this.#fail('silent', `no answer within ${this.#limits.answerMs} ms`);
-    else if (nowMs >= this.#pingMs) this.ping(nowMs);
+    else if (nowMs >= this.#nextPingMs) this.ping(nowMs);
   }
 
   ping(nowMs: number): void {
-    this.#expectAnswer(nowMs);
-    this.#pings += 1;
-    this.#pingedMs = nowMs;
+    this.#expectResponse(nowMs);
+    this.#pendingPings += 1;
+    this.#lastPingMs = nowMs;
     this.#output.u16(0xc0_00);
   }
 
@@ -171,15 +171,15 @@ export class ClientMachine<Token> {
     if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);
     else if (packetId === 0) this.#effects.published(token, 0);
     else {
-      this.#expectAnswer(nowMs);
+      this.#expectResponse(nowMs);
       this.#inFlight.set(packetId, { token, bytes: message.payload.length });
     }
   }
 
   /** Subscribes to one or more filters. Returns the packet identifier that will be passed to `subscribed`. */
   subscribe(nowMs: number, filters: readonly SubscribeFilter[]): number {
-    const call: Subscribing = { packetId: this.#nextId(), answers: new Map() };
-    this.#expectAnswer(nowMs);
+    const call: PendingSubscribe = { packetId: this.#nextId(), answers: new Map() };
+    this.#expectResponse(nowMs);
     for (let start = 0; start < filters.length; start += packetFiltersMax) {
       const packetId = start === 0 ? call.packetId : this.#nextId();
       call.answers.set(packetId, undefined);
@@ -210,11 +210,11 @@ export class ClientMachine<Token> {
    * Time of the next ping. A busy client pings too, because sending QoS 0 messages does not prove that the server is
    * alive.
    */
-  get #pingMs(): number {
-    return this.#state === 'open' && this.#keepAliveMs > 0 ? this.#pingedMs + this.#keepAliveMs : Infinity;
+  get #nextPingMs(): number {
+    return this.#state === 'open' && this.#keepAliveMs > 0 ? this.#lastPingMs + this.#keepAliveMs : Infinity;
   }
 
-  #expectAnswer(nowMs: number): void {
+  #expectResponse(nowMs: number): void {
     if (!this.isWaiting) this.#silentSinceMs = nowMs;
   }
 
@@ -224,26 +224,26 @@ export class ClientMachine<Token> {
     return this.#lastId;
   }
 
-  readonly #take = (bytes: Uint8Array): FrameAnswer => {
+  readonly #onPacket = (bytes: Uint8Array): FrameAction => {
     const packet = readServerPacket(bytes, this.#server.level);
     if (typeof packet === 'string' || (packet.kind === 'connack') !== (this.#state === 'connecting')) {
       this.#failProtocol();
-    } else if (packet.kind === 'puback') this.#confirm(packet.packetId, packet.code);
+    } else if (packet.kind === 'puback') this.#onPuback(packet.packetId, packet.code);
     else if (packet.kind === 'publish') this.#effects.message(packet);
     else if (packet.kind === 'connack') this.#open(packet);
-    else if (packet.kind === 'pingresp') this.#pings = Math.max(0, this.#pings - 1);
+    else if (packet.kind === 'pingresp') this.#pendingPings = Math.max(0, this.#pendingPings - 1);
     else if (packet.kind === 'pubrel') this.#output.bytes(writeAcknowledgement('pubcomp', packet.packetId));
     else if (packet.kind === 'disconnect') {
       this.#fail(
         clientRefusals.has(packet.code) ? 'refused' : 'closed',
-        `the server disconnects: ${serverCodeToText(packet.code)}`,
+        `the server disconnects: ${describeServerCode(packet.code)}`,
       );
-    } else if (packet.kind === 'suback') this.#confirmFilters(packet.packetId, packet.codes);
+    } else if (packet.kind === 'suback') this.#onSuback(packet.packetId, packet.codes);
     else this.#failProtocol();
     return this.#state === 'ended' ? 'stop' : 'more';
   };
 
-  #skip(start: Uint8Array): FrameAnswer {
+  #skip(start: Uint8Array): FrameAction {
     const packet = this.#state === 'open' ? readPublishStart(start) : undefined;
     if (packet === undefined) this.#failProtocol();
     else this.#effects.skipped(packet);
@@ -253,7 +253,7 @@ export class ClientMachine<Token> {
   #open(connack: Connack): void {
     const { code, properties } = connack;
     if (code !== 0) {
-      this.#fail('refused', `the server refuses the connection: ${serverCodeToText(code)}`);
+      this.#fail('refused', `the server refuses the connection: ${describeServerCode(code)}`);
       return;
     }
     this.#state = 'open';
@@ -262,20 +262,20 @@ export class ClientMachine<Token> {
     this.#effects.connected(connack);
   }
 
-  #confirm(packetId: number, code: number): void {
+  #onPuback(packetId: number, code: number): void {
     const sent = this.#inFlight.get(packetId);
     if (sent === undefined) return;
     this.#inFlight.delete(packetId);
     this.#effects.published(sent.token, code);
   }
 
-  #confirmFilters(packetId: number, granted: readonly number[]): void {
+  #onSuback(packetId: number, granted: readonly number[]): void {
     const call = this.#subscribing.get(packetId);
     if (call === undefined) return this.#failProtocol();
-    const answers = [...call.answers.set(packetId, granted).values()];
-    if (!answers.every((answer) => answer !== undefined)) return;
+    const results = [...call.answers.set(packetId, granted).values()];
+    if (!results.every((result) => result !== undefined)) return;
     for (const id of call.answers.keys()) this.#subscribing.delete(id);
-    this.#effects.subscribed(call.packetId, answers.flat());
+    this.#effects.subscribed(call.packetId, results.flat());
   }
 
   #failProtocol(): void {

@@ -10,9 +10,9 @@ import {
   type UserProperty,
 } from '../packets.js';
 import { isIntact, openBody } from '../read-fields.js';
-import { type PacketFault, readPacket } from '../read-packet.js';
+import { type PacketError, readPacket } from '../read-packet.js';
 import { readProperties } from '../read-properties.js';
-import { type Connack, frame, variableLength, writeProperties, writeText } from '../write-packet.js';
+import { type Connack, frame, variableIntegerLength, writeProperties, writeString } from '../write-packet.js';
 
 /** The fields of the client's CONNECT packet. */
 export type ClientLogin = Omit<ConnectPacket, 'kind'>;
@@ -36,7 +36,7 @@ type ServerPacket =
   | { readonly kind: 'pingresp' };
 
 /** Parses one complete packet from a server. */
-export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPacket | PacketFault {
+export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPacket | PacketError {
   const head = bytes[0];
   if (head === 0xd0) return { kind: 'pingresp' };
   if (head !== 0x20 && head !== 0x90) return readPacket(bytes, level);
@@ -54,18 +54,18 @@ export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPac
 export function writeConnect(login: ClientLogin): Uint8Array {
   const { level, will, user, password } = login;
   return frame(0x10, (writer) => {
-    writeText(writer, level === 3 ? 'MQIsdp' : 'MQTT');
+    writeString(writer, level === 3 ? 'MQIsdp' : 'MQTT');
     writer.u8(level | (login.isBridge === true ? 0x80 : 0));
     writer.u8(connectFlags(login));
     writer.u16(login.keepAlive);
     if (level === 5) writeProperties(writer, login.properties);
-    writeText(writer, login.clientId);
+    writeString(writer, login.clientId);
     if (will !== undefined) {
       if (level === 5) writeProperties(writer, will.properties);
-      writeText(writer, will.topic);
+      writeString(writer, will.topic);
       writeBinary(writer, will.payload);
     }
-    if (user !== undefined) writeText(writer, user);
+    if (user !== undefined) writeString(writer, user);
     if (password !== undefined) writeBinary(writer, password);
   });
 }
@@ -85,7 +85,7 @@ export function writeSubscribe(level: MqttLevel, packetId: number, filters: read
     writer.u16(packetId);
     if (level === 5) writer.u8(0);
     for (const { filter, qos, noLocal, retainAsPublished, retainHandling } of filters) {
-      writeText(writer, filter);
+      writeString(writer, filter);
       writer.u8(level < 5 ? qos : qos | (noLocal ? 4 : 0) | (retainAsPublished ? 8 : 0) | (retainHandling << 4));
     }
   });
@@ -105,12 +105,12 @@ export function addPublish(
   server: { readonly level: MqttLevel; readonly terms: Properties },
 ): boolean {
   fields.reset();
-  writeText(fields, message.topic);
+  writeString(fields, message.topic);
   if (packetId > 0) fields.u16(packetId);
   if (server.level === 5) addProperties(message);
   const length = fields.length + message.payload.length;
   const { packetBytesMax = 0x0fff_ffff, retainAvailable } = server.terms;
-  if (1 + variableLength(length) + length > packetBytesMax) return false;
+  if (1 + variableIntegerLength(length) + length > packetBytesMax) return false;
   output.u8(0x30 | (packetId > 0 ? 2 : 0) | (message.retain && retainAvailable !== 0 ? 1 : 0));
   output.varint(length);
   output.range(fields.buffer, 0, fields.length);
@@ -124,8 +124,8 @@ function addProperties({ properties = noProperties, mark }: ClientMessage): void
   fields.bytes(bytes);
   if (mark !== undefined) {
     fields.u8(0x26);
-    writeText(fields, mark[0]);
-    writeText(fields, mark[1]);
+    writeString(fields, mark[0]);
+    writeString(fields, mark[1]);
   }
 }
 
@@ -158,6 +158,6 @@ const reasons: Readonly<Record<number, string>> = {
 };
 
 /** Describes a server's MQTT 5 reason code or MQTT 3.1.1 return code. */
-export function serverCodeToText(code: number): string {
+export function describeServerCode(code: number): string {
   return `${reasons[code] ?? 'refused'} (code 0x${code.toString(16)})`;
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Address } from '../../../../base/address.js';
 import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import { FaultLog } from '../../../../base/fault-log.js';
+import { WarningLog } from '../../../../base/fault-log.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import type { ServerListOptions } from '../../store-options.js';
 import { ServerList } from '../server-list.js';
@@ -36,14 +36,14 @@ export class EtcdGateway {
   /** The response limit is close to the maximum string length of JavaScript. */
   readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
   readonly #watches = new Set<AbortController>();
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   #token: string | undefined;
   #login: Promise<void> | undefined;
 
   constructor(context: RegistryContext, options: ServerListOptions) {
     this.#context = context;
     this.#options = options;
-    this.#faults = new FaultLog(context.clock, context.logger);
+    this.#faults = new WarningLog(context.clock, context.logger);
     this.#servers = new ServerList(options, 2379);
     this.root = this.#servers.root;
     this.#tls = this.#servers.tls && new WatchedTls(this.#servers.tls, context);

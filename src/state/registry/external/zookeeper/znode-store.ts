@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../../base/errors.js';
-import type { FaultLog } from '../../../../base/fault-log.js';
+import type { WarningLog } from '../../../../base/fault-log.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import { unavailable } from '../store-calls.js';
 import { pathsUpFrom, transactionsKept, ZnodeMirror } from './znode-mirror.js';
@@ -20,7 +20,7 @@ export class ZnodeStore {
   readonly #client: ZookeeperClient;
   readonly #root: string;
   readonly #requestBytesMax: number;
-  readonly #faults: FaultLog;
+  readonly #faults: WarningLog;
   #mirror: ZnodeMirror | undefined;
   /** Version of the `head` znode at the last read. A write succeeds only if it is unchanged. */
   #headVersion = 0;
@@ -33,7 +33,7 @@ export class ZnodeStore {
   #wentBack = false;
   #hasLostData = false;
 
-  constructor(client: ZookeeperClient, root: string, requestBytesMax: number, faults: FaultLog) {
+  constructor(client: ZookeeperClient, root: string, requestBytesMax: number, faults: WarningLog) {
     this.#faults = faults;
     this.#client = client;
     this.#root = root;

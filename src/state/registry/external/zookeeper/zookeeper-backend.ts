@@ -1,5 +1,5 @@
 import { must } from '../../../../base/assert.js';
-import { FaultLog } from '../../../../base/fault-log.js';
+import { WarningLog } from '../../../../base/fault-log.js';
 import type { Unlisten } from '../../../../base/listeners.js';
 import { bytesToText } from '../../../../base/text.js';
 import { createSerializer } from '../../../../base/time/serializer.js';
@@ -61,7 +61,7 @@ export class ZookeeperBackend implements RegistryBackend {
       this.#client,
       servers.root,
       requestBytesMax,
-      new FaultLog(context.clock, context.logger),
+      new WarningLog(context.clock, context.logger),
     );
     this.#reads = new Batches(context, Infinity, async (reads) => {
       const mirror = await this.#inOrder(() => this.#readCurrent());

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { FaultLog } from '../../../../../src/base/fault-log.js';
+import { WarningLog } from '../../../../../src/base/fault-log.js';
 import { silentLogger } from '../../../../../src/base/logger.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { writeHead } from '../../../../../src/state/registry/external/zookeeper/znode-records.js';
@@ -19,7 +19,7 @@ describe('the znodes of the registry', () => {
         return { text, birth: 'first', version: 0, hasChildren: false };
       },
     };
-    const faults = new FaultLog(new NodeClock(), silentLogger);
+    const faults = new WarningLog(new NodeClock(), silentLogger);
     const store = new ZnodeStore(client as unknown as ZookeeperClient, '/shop', 1000, faults);
     await store.refresh();
     for (const follower of [2, undefined]) {
