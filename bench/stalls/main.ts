@@ -4,7 +4,7 @@
  * It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
 import assert from 'node:assert/strict';
-import { leaseAskMs, leaseMs } from '../../src/state/placement/machine/lease.js';
+import { leaseRequestMs, leaseMs } from '../../src/state/placement/machine/lease.js';
 import type { ProgramGoal } from '../harness/program-lines.js';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { configured } from './configured.js';
@@ -30,7 +30,7 @@ import { tenants } from './tenants.js';
 /** For what a stranger or a tenant can cause. */
 const goalMs = 100;
 /** Edges and operators are trusted, but their input must not cost a lease. The shortest one has this time left when it is renewed. */
-const trustedGoalMs = leaseMs - leaseAskMs;
+const trustedGoalMs = leaseMs - leaseRequestMs;
 const withProgram = { readers, passed, returned, converted, expressions, cancels, applies, crowds };
 const groups = {
   ports,

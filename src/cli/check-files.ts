@@ -16,7 +16,7 @@ import { isPem, pemFields } from '../io/tls/tls-options.js';
 import { createNode } from '../node/create-node.js';
 import { locateError, openDocument } from '../state/resources/api/open-document.js';
 import { readResourceFiles } from '../state/resources/api/resource-files.js';
-import { placeFaults, readSources } from '../state/resources/read-sources.js';
+import { toFileErrors, readSources } from '../state/resources/read-sources.js';
 import { kindOf } from '../state/resources/stored-resource.js';
 import { type FileType, loadDocumentKinds, plainFiles } from './file-schemas.js';
 import type { NodeExtensions } from './load-extensions.js';
@@ -137,7 +137,7 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
         kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
       await kind.check({ ...document, warn }, extensions);
     } catch (error) {
-      faults.push(...placeFaults(draft, locateError(document.source, error)));
+      faults.push(...toFileErrors(draft, locateError(document.source, error)));
     }
   }
   if (faults.length === 0) return warnings;

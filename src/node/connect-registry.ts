@@ -5,7 +5,7 @@ import { after } from '../base/clock.js';
 import { ClusterError } from '../base/errors.js';
 import { waitMaxMs } from '../base/limits.js';
 import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.js';
-import { askVoters, awaitStatus } from '../state/registry/embedded/ask-status.js';
+import { fetchVoterStatuses, awaitStatus } from '../state/registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.js';
 import { dialOverLinks } from '../state/registry/embedded/link-channel.js';
 import { noRegistryError } from '../state/registry/embedded/voter-calls.js';
@@ -95,7 +95,7 @@ export async function connectRegistry({
   const registry = new RegistryClient(backend, { ...options.registry, ...describeGuest(), clock, logger, timeoutMs });
   return {
     registry,
-    voters: () => askVoters(links, first.voters),
+    voters: () => fetchVoterStatuses(links, first.voters),
     changeVoters: (change, voter) => backend.changeVoters(change, voter),
     stop: async () => {
       await registry.close();

@@ -5,7 +5,7 @@ import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimRules, textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { tokenFolder } from '../../src/state/resources/api/token-folder.js';
+import { tokensPath } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { connect } from '../features/broker/cluster-fixture.js';
 import { LoneHistory } from '../features/history/embedded/lone-history.js';
@@ -88,7 +88,7 @@ const kinds: Record<string, () => Promise<Planned>> = {
     const plan = (label: string): Promise<unknown> => {
       const createdMs = parts.clock.wallMs();
       const token = { user: 'anna', label, createdMs, expiresMs: createdMs + delayMs, hash: `${'A'.repeat(43)}=` };
-      return cluster.settle(registry.put(`${tokenFolder}/${label}`, JSON.stringify(token)));
+      return cluster.settle(registry.put(`${tokensPath}/${label}`, JSON.stringify(token)));
     };
     const isDue = async (label: string): Promise<boolean> =>
       (await cluster.settle(tokens.read())).living.every(({ id }) => id !== label);

@@ -8,7 +8,7 @@ import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
 import { SimRules, textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import { call, defineService } from '../../src/index.js';
-import { tokenFolder } from '../../src/state/resources/api/token-folder.js';
+import { tokensPath } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { connect } from '../features/broker/cluster-fixture.js';
 import { LoneHistory } from '../features/history/embedded/lone-history.js';
@@ -72,12 +72,12 @@ const uses: Record<string, () => Promise<Use>> = {
     const { registry, parts } = node;
     const tokens = new TokenList({ ...parts, registry, readMarks: async () => () => Promise.resolve(undefined) });
     const sweep = async (): Promise<void> => {
-      for (const id of (await tokens.read()).endedIds) await registry.delete(`${tokenFolder}/${id}`);
+      for (const id of (await tokens.read()).endedIds) await registry.delete(`${tokensPath}/${id}`);
     };
     const put = (label: string): Promise<unknown> => {
       const createdMs = parts.clock.wallMs();
       const token = { user: 'anna', label, createdMs, expiresMs: createdMs + hourMs, hash: `${'A'.repeat(43)}=` };
-      return registry.put(`${tokenFolder}/${label}`, JSON.stringify(token));
+      return registry.put(`${tokensPath}/${label}`, JSON.stringify(token));
     };
     return { cluster, put, sweep, list: async () => (await cluster.settle(tokens.read())).living.map(({ id }) => id) };
   },

@@ -2,7 +2,7 @@
 import { filter, firstValueFrom } from 'rxjs';
 import type * as scalebus from 'scalebus';
 import { readField } from '../../src/base/errors.js';
-import { repeat } from '../../src/state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../src/state/registry/client/waiting.js';
 
 const [file = '', builtEntryUrl = ''] = process.argv.slice(2);
 const { createNode, readRegistryConfig } = (await import(builtEntryUrl)) as typeof scalebus;
@@ -11,7 +11,7 @@ const node = createNode({ name: 'paused', port: 0, seeds: [], logger: false, reg
 await node.start();
 const { registry } = node;
 const patiently = <T>(call: () => Promise<T>): Promise<T> =>
-  repeat(node.parts.clock, AbortSignal.timeout(60_000), call);
+  retryUntilAborted(node.parts.clock, AbortSignal.timeout(60_000), call);
 await patiently(() => registry.put('/workers/paused', 'here', { ephemeral: true }));
 const lock = await registry.lock('job');
 await new Promise((resolve) => process.send?.(lock.token, resolve));

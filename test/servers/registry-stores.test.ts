@@ -17,7 +17,7 @@ import {
   type StoreType,
 } from '../../bench/harness/store-servers.js';
 import { must } from '../../src/base/assert.js';
-import { repeat } from '../../src/state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../src/state/registry/client/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { resolveRegistry } from '../../src/state/registry/options.js';
 import { storeTypes } from '../../src/state/registry/store-options.js';
@@ -229,7 +229,7 @@ for (const type of storeTypes) {
         const lock = await registry.lock('job');
         const written = firstValueFrom(registry.watch('/after', { afterRevision: lock.token }));
         await three[0]?.kill();
-        await repeat(new NodeClock(), lock.lost, () => registry.put('/after', '', { lock }));
+        await retryUntilAborted(new NodeClock(), lock.lost, () => registry.put('/after', '', { lock }));
         await written;
         assert.ok(lock.isHeld);
       } finally {

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ResourceChange } from '../../src/state/resources/api.js';
-import { changeToLossTexts } from '../../src/state/resources/api/loss-texts.js';
+import { describeLosses } from '../../src/state/resources/api/loss-texts.js';
 import { messageOf } from '../data/api.js';
 import { Notice } from './basics.js';
 
 /** Describes the stored data that the changes would delete. Returns an empty string if there is none. */
 export function changesToLossText(changes: readonly ResourceChange[]): string {
-  return changes.flatMap((one) => changeToLossTexts(one).map((text) => `${one.id}: This ${text}.`)).join('\n');
+  return changes.flatMap((one) => describeLosses(one).map((text) => `${one.id}: This ${text}.`)).join('\n');
 }
 
 /** Warns in a confirmation dialog about the stored data that a commit would delete, according to its dry run. */

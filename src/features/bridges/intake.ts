@@ -6,7 +6,7 @@ import { endsInTime, within } from '../../base/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import type { Claim, KeptEvent } from '../../state/sinks/api.js';
+import type { Claim, SinkEvent } from '../../state/sinks/api.js';
 import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
 import { Deliveries } from './deliveries.js';
 import { Echoes } from './echoes.js';
@@ -78,7 +78,7 @@ export class Intake {
       onDropped: (count) => this.#miss(count, 'too many events wait for their acknowledgement'),
       onGap: ({ node }) => this.#onGap(node),
     });
-    const take = (event: KeptEvent): Promise<unknown> | undefined =>
+    const take = (event: SinkEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
     // A bridge with connector state is a history. It serves queries and removals by the position of its queue, and
     // would not see events in a backlog ahead of the queue.

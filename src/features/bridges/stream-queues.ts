@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
   type AppendResult,
-  batchesToPieces,
+  batchesToSlices,
   EventReader,
   findLogLag,
   type HostedStream,
@@ -87,7 +87,7 @@ function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStre
         if (chunk === undefined) return undefined;
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
-        for (const piece of batchesToPieces(chunk.batches)) {
+        for (const piece of batchesToSlices(chunk.batches)) {
           const decoding = readingCapacity?.prepareLarge(reader, piece, () => isOpen);
           if (decoding !== undefined) await decoding;
           if (!isOpen) return undefined;

@@ -3,7 +3,7 @@ import { findMqttTenant, findTenant } from '../../base/tenant-names.js';
 import { shareTurns } from '../../base/time/turns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
-import { doubtUnowned, readStoredRecords } from '../../state/placement/api/role-remains.js';
+import { reportUnowned, readStoredRecords } from '../../state/placement/api/role-remains.js';
 import type { Broker } from './broker.js';
 import { keyMarks } from './machine/slot/records.js';
 import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.js';
@@ -20,7 +20,7 @@ export function extend(host: FeatureHost): TenantPart {
 
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
   const visit = shareTurns(host.parts.clock);
-  doubtUnowned(host, search, slots.role);
+  reportUnowned(host, search, slots.role);
   for (const index of Array.from(slots.role.owned())) {
     await visit(slots.role.records(index), ([key, value]) => {
       const name = key.slice(1);

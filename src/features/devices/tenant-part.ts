@@ -1,7 +1,7 @@
 import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { devicesItemType, type TenantPart, type TenantSearch } from '../../host/tenant-part.js';
-import { doubtUnowned } from '../../state/placement/api/role-remains.js';
+import { reportUnowned } from '../../state/placement/api/role-remains.js';
 import { hasStoredRole } from '../../state/placement/api/stored-roles.js';
 import { devicesRef, loadDevices } from './api/directory.js';
 import { noRecord } from './directory/device-record.js';
@@ -17,7 +17,7 @@ export function extend(host: FeatureHost): TenantPart {
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
     if (!isStored && host.find(devicesRef) === undefined) return;
     const devices = await loadDevices(host);
-    doubtUnowned(host, search, devices.records.role);
+    reportUnowned(host, search, devices.records.role);
     await searchRecords(host, devices, search);
     for (const tenant of search.tenants) {
       for (const { target } of await devices.wanted(undefined, tenant)) {

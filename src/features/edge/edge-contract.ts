@@ -1,5 +1,5 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
-import type { Life } from '../../state/streams/api/engine.js';
+import type { LogGeneration } from '../../state/streams/api/engine.js';
 import type { ValuesRequest } from '../devices/api/edge-states.js';
 import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.js';
 import type { HubFile, WantedParts } from './api/hub-files.js';
@@ -29,7 +29,7 @@ export interface FoundLog {
   readonly log: string;
   readonly next: number;
   /** Generations of the log, oldest first. Nodes of an earlier release omit them. */
-  readonly lives?: readonly Life[];
+  readonly lives?: readonly LogGeneration[];
 }
 
 /** An edge's request to read a stream of the hub. */

@@ -2,7 +2,12 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Backoff } from '../../base/time/backoff.js';
 import { retryPauseMs } from '../../base/time/retry.js';
-import { type ChunkSource, type LocalStreams, oneLife, type Transfer } from '../../state/streams/api/engine.js';
+import {
+  type ChunkSource,
+  type LocalStreams,
+  singleGeneration,
+  type Transfer,
+} from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
 import { agreeOnLives } from './legacy-position.js';
 import { aheadError, findPosition, lifeAt, readTransfers } from './life-transfers.js';
@@ -124,7 +129,7 @@ export class Follower {
   async #copy(): Promise<void> {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
-    const { log, next, lives = oneLife(log) } = found;
+    const { log, next, lives = singleGeneration(log) } = found;
     const life = lifeAt(lives, next).id;
     if (this.#ahead?.life === life) throw this.#ahead.error;
     await agreeOnLives(this.#parts, found);

@@ -2,13 +2,16 @@ import { must } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
 import type { LogBatch } from '../../io/storage/log.js';
 import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
-import type { Chunk, ChunkSource, Life, Transfer } from '../../state/streams/api/engine.js';
+import type { Chunk, ChunkSource, LogGeneration, Transfer } from '../../state/streams/api/engine.js';
 
 /**
  * Finds the first sequence of a source log that the target stream is missing. `ask` returns that for one generation, or
  * 1 if the target does not know the generation. Generations are transferred in order, so the newest known one decides.
  */
-export async function findPosition(lives: readonly Life[], ask: (life: string) => Promise<number>): Promise<number> {
+export async function findPosition(
+  lives: readonly LogGeneration[],
+  ask: (life: string) => Promise<number>,
+): Promise<number> {
   let end = Number.POSITIVE_INFINITY;
   for (const { id, first } of lives.toReversed()) {
     const position = await ask(id);
@@ -20,12 +23,12 @@ export async function findPosition(lives: readonly Life[], ask: (life: string) =
 }
 
 /** Returns the sequence after the last record of a generation, or `Infinity` for the newest. */
-export function endOfLife(lives: readonly Life[], id: string): number {
+export function endOfLife(lives: readonly LogGeneration[], id: string): number {
   return lives[lives.findIndex((life) => life.id === id) + 1]?.first ?? Number.POSITIVE_INFINITY;
 }
 
 /** Returns the generation to which a sequence belongs. Sequences before the oldest generation belong to the oldest. */
-export function lifeAt(lives: readonly Life[], sequence: number): Life {
+export function lifeAt(lives: readonly LogGeneration[], sequence: number): LogGeneration {
   return must(lives.findLast(({ first }) => first <= sequence) ?? lives[0], 'a life');
 }
 
@@ -40,7 +43,7 @@ export function skipTo(life: string, next: number): Transfer {
  */
 export async function* readTransfers(
   source: ChunkSource,
-  lives: readonly Life[],
+  lives: readonly LogGeneration[],
   position: number,
 ): AsyncGenerator<Transfer, undefined> {
   let life = lifeAt(lives, position);

@@ -1,5 +1,5 @@
 import type { Log, LogHold } from '../../io/storage/log.js';
-import type { ChunkSource, HostedStream, Life, LocalStreams } from '../../state/streams/api/engine.js';
+import type { ChunkSource, HostedStream, LogGeneration, LocalStreams } from '../../state/streams/api/engine.js';
 
 /** Wall-clock time at which a record was appended. */
 interface SentStreamTime {
@@ -36,7 +36,7 @@ export class SentStream {
   }
 
   /** Generations of the log, oldest first. */
-  generations(): readonly Life[] {
+  generations(): readonly LogGeneration[] {
     return this.#stream.generations();
   }
 

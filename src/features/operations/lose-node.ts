@@ -11,7 +11,7 @@ import { findStrictStreams } from '../../state/streams/api/strict-replicas.js';
 import { streams } from '../../state/streams/feature.js';
 import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
 import { describeRole } from './weak-points.js';
-import { findGivenUpSlots } from '../../state/placement/api/given-up-slots.js';
+import { findLostSlots } from '../../state/placement/api/given-up-slots.js';
 import { perNode } from '../../host/host-of.js';
 
 /** The nodes that are declared lost. Only a node with a data directory tracks them. */
@@ -26,7 +26,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   refuseMember(host, node);
   const { answers, missing } = await callEachNode(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
-  const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
+  const emptied = await findLostSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
   // A strict stream also waits for a missing replica, and after a restart of all nodes, none of them may remember its
   // leader.
   const stopped = (await findStrictStreams(keys, node))

@@ -3,7 +3,7 @@ import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
 import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { ClusterError } from '../../base/errors.js';
-import type { Claim, KeptEvent, SinkRole } from '../../state/sinks/api.js';
+import type { Claim, SinkEvent, SinkRole } from '../../state/sinks/api.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleSinks } from './runner-options.js';
 import type { SharedTable } from './quota/shared-tables.js';
@@ -68,7 +68,7 @@ export class RuleSink {
     // replicas.
     if (from.length === 0 && roles.length === 0) return this.stop('ended');
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
-    const take = (kept: KeptEvent, isOwn?: boolean): Promise<void> | undefined => {
+    const take = (kept: SinkEvent, isOwn?: boolean): Promise<void> | undefined => {
       // The topic does not match if the sender does not know this version yet.
       if (filter?.accepts(kept.topic) !== true) return undefined;
       const { headers, source } = kept;

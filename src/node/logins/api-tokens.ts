@@ -22,7 +22,7 @@ import { findStoredToken, pathToId, type StoredToken, LazyToken } from './stored
 import { ownerOf, requireCapacity, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../base/tenant-names.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
-import { tokenFolder } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/token-folder.js';
 
 /** Lets consoles notify each other of a revoked token without the registry. */
 export interface TokenNotifier {
@@ -279,7 +279,7 @@ export class ApiTokens {
    */
   async #revokeInRegistry(caller: Caller, id: string): Promise<void> {
     this.#requireRegistry();
-    const entry = await this.#parts.registry.get(`${tokenFolder}/${id}`);
+    const entry = await this.#parts.registry.get(`${tokensPath}/${id}`);
     const stored = entry && findStoredToken(entry.value);
     if (stored === undefined || !mayHandle(caller, id, stored)) {
       throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
@@ -289,7 +289,7 @@ export class ApiTokens {
   }
 
   async #remove(ids: readonly string[]): Promise<void> {
-    const writes = ids.map((id) => ({ type: 'delete', path: `${tokenFolder}/${id}` }) as const);
+    const writes = ids.map((id) => ({ type: 'delete', path: `${tokensPath}/${id}` }) as const);
     await this.#parts.registry.commit({ conditions: [], writes });
   }
 
@@ -299,14 +299,14 @@ export class ApiTokens {
     if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
     const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
     requireCapacity(living, token.user, text.length);
-    await this.#parts.registry.put(`${tokenFolder}/${id}`, text, { ifRevision: 0 });
+    await this.#parts.registry.put(`${tokensPath}/${id}`, text, { ifRevision: 0 });
   }
 
   /** Finds a token in the cache or else in the registry, because the watch may not have delivered a new token yet. */
   async #find(id: string): Promise<StoredToken | undefined> {
     if (this.#ended.has(id)) return undefined;
     if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id)?.token;
-    const entry = await this.#parts.registry.get(`${tokenFolder}/${id}`);
+    const entry = await this.#parts.registry.get(`${tokensPath}/${id}`);
     if (entry === undefined) this.#missing.set(id, true);
     return entry && findStoredToken(entry.value);
   }
@@ -319,7 +319,7 @@ export class ApiTokens {
   /** Starts the registry watch. Resolves with the first snapshot. */
   #follow(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#watch = this.#parts.registry.watch(tokenFolder).subscribe({
+      this.#watch = this.#parts.registry.watch(tokensPath).subscribe({
         next: (event) => {
           this.#applyEvent(event);
           resolve();

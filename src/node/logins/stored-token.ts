@@ -2,7 +2,7 @@ import { roleFields } from '../../cluster/access/options.js';
 import type { Resolved } from '../../config/field.js';
 import { count, fields, having, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { tokenFolder } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/token-folder.js';
 
 const { view, manage, publish, subscribe, request, call, follow, append, start, work, consume, provide, join } =
   roleFields.shape;
@@ -44,7 +44,7 @@ export type StoredToken = Resolved<typeof storedFields>;
 
 /** Extracts the token id from a registry path. */
 export function pathToId(path: string): string {
-  return path.slice(tokenFolder.length + 1);
+  return path.slice(tokensPath.length + 1);
 }
 
 /** The registry value of a token, parsed on first use. */

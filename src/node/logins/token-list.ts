@@ -8,7 +8,7 @@ import { cautiousMs, majorityMs } from '../../base/time/cautious-time.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
 import { pathToId, type StoredToken, LazyToken } from './stored-token.js';
-import { tokenFolder } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/token-folder.js';
 
 export interface TokenListParts {
   readonly registry: Pick<Registry, 'list'>;
@@ -66,7 +66,7 @@ export class TokenList {
 
   async #readNow(): Promise<TokenListing> {
     const { registry, clock, logger, readMarks } = this.#parts;
-    const { entries } = await registry.list(tokenFolder);
+    const { entries } = await registry.list(tokensPath);
     // Read the accounts after the tokens, so that no token is newer than the accounts. Tolerate a failure, because an
     // operator must be able to log in and repair the resources.
     const findMark = await readMarks().catch((error: unknown) => {

@@ -15,15 +15,15 @@ import type { RecordChange, RecordSide } from './api.js';
 import type { CallId } from './arrived-call.js';
 
 /** Keys that begin with this character are reserved for placement itself. */
-export const ownKeyMark = '\u0000';
-const answersMark = `${ownKeyMark}answers `;
+export const internalKeyPrefix = '\u0000';
+const responsesKeyPrefix = `${internalKeyPrefix}answers `;
 
 /** The key under which the responses for a record are stored. */
-export function answersKey(key: string): string {
-  return answersMark + key;
+export function responsesKey(key: string): string {
+  return responsesKeyPrefix + key;
 }
 
-interface KeptAnswer {
+interface StoredResponse {
   readonly caller: string;
   readonly number: number;
   readonly untilMs: number;
@@ -31,42 +31,47 @@ interface KeptAnswer {
 }
 
 /** A pending change of a record's responses: the stored ones, plus those added in this turn. */
-export class AnswersChange implements RecordChange {
-  readonly #answers: KeptAnswer[];
+export class ResponsesChange implements RecordChange {
+  readonly #responses: StoredResponse[];
   readonly #wallMs: number;
   readonly #oldestOpen = new Map<string, number>();
 
   constructor(stored: Uint8Array | undefined, wallMs: number) {
-    this.#answers = readAnswers(stored);
+    this.#responses = readResponses(stored);
     this.#wallMs = wallMs;
   }
 
   get value(): Uint8Array {
-    const isNeeded = ({ caller, number, untilMs }: KeptAnswer): boolean =>
+    const isNeeded = ({ caller, number, untilMs }: StoredResponse): boolean =>
       untilMs > this.#wallMs && number >= (this.#oldestOpen.get(caller) ?? 0);
-    return writeAnswers(this.#answers.filter(isNeeded));
+    return writeResponses(this.#responses.filter(isNeeded));
   }
 
-  add({ caller, number, oldestOpen }: CallId, answer: Uint8Array, remainingMs: number): void {
+  add({ caller, number, oldestOpen }: CallId, response: Uint8Array, remainingMs: number): void {
     this.#oldestOpen.set(caller, oldestOpen);
-    this.#answers.push({ caller, number, answer, untilMs: Math.ceil(this.#wallMs + remainingMs + keptMs) });
-    if (this.#answers.length > answersMax) this.#answers.shift();
+    this.#responses.push({
+      caller,
+      number,
+      answer: response,
+      untilMs: Math.ceil(this.#wallMs + remainingMs + retentionMs),
+    });
+    if (this.#responses.length > responsesMax) this.#responses.shift();
   }
 
   find({ caller, number }: CallId): Uint8Array | undefined {
-    return this.#answers.find((kept) => kept.number === number && kept.caller === caller)?.answer;
+    return this.#responses.find((stored) => stored.number === number && stored.caller === caller)?.answer;
   }
 }
 
 /** Merges the stored responses of both sides of a partition. */
-export function mergeAnswers(sides: readonly RecordSide[]): Uint8Array {
-  const all = sides.toReversed().flatMap(({ value }) => readAnswers(value));
-  const distinct = new Map(all.map((kept) => [`${kept.caller} ${kept.number}`, kept]));
-  return writeAnswers([...distinct.values()].slice(-answersMax));
+export function mergeResponses(sides: readonly RecordSide[]): Uint8Array {
+  const all = sides.toReversed().flatMap(({ value }) => readResponses(value));
+  const distinct = new Map(all.map((stored) => [`${stored.caller} ${stored.number}`, stored]));
+  return writeResponses([...distinct.values()].slice(-responsesMax));
 }
 
 /** Deletes stored responses once their calls can no longer be repeated. */
-export class AnswerSweep {
+export class ResponseSweeper {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
   /** When to check each record of responses next, by its key. The earliest comes first. */
@@ -79,13 +84,13 @@ export class AnswerSweep {
 
   /** Schedules a check of the responses stored under this key. */
   written(slot: number, key: string): void {
-    if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), keptMs) });
+    if (!this.#due.has(key)) this.#due.set(key, { slot, at: after(this.#clock.now(), retentionMs) });
   }
 
   /** Schedules a check of all stored responses of a slot that this node has begun to own. */
   loaded(slot: number): void {
     const keys = this.#machine.context.slots[slot]?.contents.records.keys() ?? [];
-    for (const key of keys) if (key.startsWith(answersMark)) this.written(slot, key);
+    for (const key of keys) if (key.startsWith(responsesKeyPrefix)) this.written(slot, key);
   }
 
   tick(now: MonotonicMs): void {
@@ -95,30 +100,30 @@ export class AnswerSweep {
       const state = this.#machine.context.slots[slot];
       if (state?.ownership === undefined) continue;
       const nowMs = cautiousMs(this.#clock);
-      const isNeeded = readAnswers(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > nowMs);
+      const isNeeded = readResponses(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > nowMs);
       if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
       else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
     }
   }
 }
 
-function readAnswers(value: Uint8Array | undefined): KeptAnswer[] {
+function readResponses(value: Uint8Array | undefined): StoredResponse[] {
   if (value === undefined) return [];
-  const answers: KeptAnswer[] = [];
+  const responses: StoredResponse[] = [];
   const reader = new ByteReader(value);
   while (reader.remaining > 0 && reader.ok) {
     const caller = reader.text(callerBytesMax);
-    answers.push({ caller, number: reader.varint(), untilMs: reader.varint(), answer: reader.block(valueBytesMax) });
+    responses.push({ caller, number: reader.varint(), untilMs: reader.varint(), answer: reader.block(valueBytesMax) });
   }
-  return answers;
+  return responses;
 }
 
 /** Encodes the newest responses that fit into one record. */
-function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
+function writeResponses(responses: readonly StoredResponse[]): Uint8Array {
   let bytes = 0;
-  const lastDropped = answers.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
+  const lastDropped = responses.findLastIndex(({ answer }) => (bytes += answer.length + headBytesMax) > valueBytesMax);
   const writer = pool.begin(Math.min(bytes, valueBytesMax));
-  for (const { caller, number, untilMs, answer } of answers.slice(lastDropped + 1)) {
+  for (const { caller, number, untilMs, answer } of responses.slice(lastDropped + 1)) {
     writer.text(caller);
     writer.varint(number);
     writer.varint(untilMs);
@@ -130,9 +135,9 @@ function writeAnswers(answers: readonly KeptAnswer[]): Uint8Array {
 const pool = new BytePool();
 
 /** Max responses stored for each record. */
-const answersMax = 4096;
+const responsesMax = 4096;
 /** How long a response is retained after the deadline of its call, to allow for clock skew. */
-const keptMs = 60_000;
+const retentionMs = 60_000;
 /** Max size of a caller id: the name of a node and its epoch. */
 const callerBytesMax = 128;
 const headBytesMax = callerBytesMax + 32;

@@ -11,7 +11,7 @@ export interface CallId {
 }
 
 /**
- * A call that has arrived at a node, with the means to respond. Exactly one of `answer`, `moved` and `fail` is called,
+ * A call that has arrived at a node, with the means to respond. Exactly one of `response`, `moved` and `fail` is called,
  * once.
  */
 export interface ArrivedCall {
@@ -27,7 +27,7 @@ export interface ArrivedCall {
   readonly isOver: boolean;
   /** Called when the handler starts. A local caller then knows that the call may have had an effect. */
   entered?(): void;
-  respond(answer: Uint8Array): void;
+  respond(response: Uint8Array): void;
   /** Reports that this node does not own the key. `owner` is the node that does, as far as this one knows. */
   moved(owner: string | undefined): void;
   /** Fails the call. `ran` says whether the handler was started. */

@@ -14,7 +14,7 @@ import {
 } from '../../cluster/link/api.js';
 import { findMissingMethod } from './api/missing-method.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
-import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
+import { streamFailureToError, findSizeError, isRefusal } from './call-faults.js';
 import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.js';
 
 export interface ArrivingCallsDeps {
@@ -53,7 +53,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
   readonly #stream: Stream;
   readonly #head: CallHead;
   readonly #deps: ArrivingCallsDeps;
-  #cancelPassed: (() => void) | undefined;
+  #cancelRelayed: (() => void) | undefined;
 
   constructor(stream: Stream, head: CallHead, body: Uint8Array, deps: ArrivingCallsDeps) {
     this.#stream = stream;
@@ -83,19 +83,19 @@ class RemoteCall implements ArrivedCall, StreamSink {
     const { role, relay, follows, series } = this.#head;
     const { links, serve, origin } = this.#deps;
     const owner = relay?.owner ?? origin.node;
-    if (follows && series <= (refusedSeries.get(this.#stream.link)?.get(this.#life) ?? 0)) {
+    if (follows && series <= (refusedSeries.get(this.#stream.link)?.get(this.#callerKey) ?? 0)) {
       this.moved(undefined);
       return;
     }
     const link = owner === origin.node ? undefined : links.findLink(owner);
-    if (link !== undefined) this.#cancelPassed = passOnCall(this, this.#head, link);
+    if (link !== undefined) this.#cancelRelayed = relayCall(this, this.#head, link);
     else if (owner !== origin.node || !serve(role, this)) this.moved(undefined);
   }
 
-  respond(answer: Uint8Array): void {
-    const tooLarge = findSizeFault(this.#stream.link, answer.length, true);
+  respond(response: Uint8Array): void {
+    const tooLarge = findSizeError(this.#stream.link, response.length, true);
     this.isOver = true;
-    if (tooLarge === undefined) this.#stream.nextAndComplete(emptyBytes, answer);
+    if (tooLarge === undefined) this.#stream.nextAndComplete(emptyBytes, response);
     else this.fail(tooLarge, true);
   }
 
@@ -107,8 +107,8 @@ class RemoteCall implements ArrivedCall, StreamSink {
 
   fail(error: ClusterError, ran: boolean): void {
     this.isOver = true;
-    const mayComeAgain = isRefusal(error, ran) || error.code === 'link-lost' || findMissingMethod(error) !== undefined;
-    if (mayComeAgain) this.#refuseSeries();
+    const mayBeResent = isRefusal(error, ran) || error.code === 'link-lost' || findMissingMethod(error) !== undefined;
+    if (mayBeResent) this.#refuseSeries();
     const code = ran ? streamErrorCodes.applicationError : streamErrorCodes.rejected;
     this.#stream.fail(code, writeErrorBody(error, this.#deps.origin));
   }
@@ -131,7 +131,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
 
   onCancel(): void {
     this.isOver = true;
-    this.#cancelPassed?.();
+    this.#cancelRelayed?.();
   }
 
   get #caller(): NodeId {
@@ -139,7 +139,7 @@ class RemoteCall implements ArrivedCall, StreamSink {
   }
 
   /** Distinguishes the callers that share one link: name and epoch for a relayed call, empty for the peer itself. */
-  get #life(): string {
+  get #callerKey(): string {
     const caller = this.#head.relay?.caller;
     return caller === undefined ? '' : `${caller.name} ${caller.epoch}`;
   }
@@ -147,14 +147,17 @@ class RemoteCall implements ArrivedCall, StreamSink {
   #refuseSeries(): void {
     const { link } = this.#stream;
     const callers = refusedSeries.get(link) ?? new Map<string, number>();
-    refusedSeries.set(link, callers.set(this.#life, Math.max(this.#head.series, callers.get(this.#life) ?? 0)));
+    refusedSeries.set(
+      link,
+      callers.set(this.#callerKey, Math.max(this.#head.series, callers.get(this.#callerKey) ?? 0)),
+    );
   }
 }
 
 /** Relays a call to the owner, for a caller that has no link to it. Returns a function that cancels the call. */
-function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) | undefined {
+function relayCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) | undefined {
   const metadata = writeCallHead(head);
-  const tooLarge = findSizeFault(link, metadata.length + call.body.length, false);
+  const tooLarge = findSizeError(link, metadata.length + call.body.length, false);
   if (tooLarge !== undefined) {
     call.fail(tooLarge, false);
     return undefined;
@@ -167,8 +170,8 @@ function passOnCall(call: ArrivedCall, head: CallHead, link: Link): (() => void)
         if (payload.metadataLength > 0) call.moved(readOwner(payload));
         else call.respond(takeData(payload));
       },
-      onFail: (fault) => {
-        const error = faultToError(fault, link.peer.name);
+      onFail: (failure) => {
+        const error = streamFailureToError(failure, link.peer.name);
         call.fail(error, error.ran !== false);
       },
     },

@@ -3,13 +3,15 @@ import { ClusterError } from '../../base/errors.js';
 import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.js';
 
 /** Converts the failure of a call's stream to an error. Its `ran` is false if the handler certainly did not run. */
-export function faultToError(fault: StreamFault, node: string): ClusterError {
-  if (fault.kind === 'link') {
-    const text = `the link to ${node} ended (${fault.reason}) before the answer`;
-    return fault.written ? new ClusterError('link-lost', text) : new ClusterError('not-executed', text, { ran: false });
+export function streamFailureToError(failure: StreamFault, node: string): ClusterError {
+  if (failure.kind === 'link') {
+    const message = `the link to ${node} ended (${failure.reason}) before the answer`;
+    return failure.written
+      ? new ClusterError('link-lost', message)
+      : new ClusterError('not-executed', message, { ran: false });
   }
-  const ran = fault.code !== streamErrorCodes.rejected;
-  return readErrorBody({ data: fault.data, node, ran, code: ran ? 'remote' : 'not-executed' });
+  const ran = failure.code !== streamErrorCodes.rejected;
+  return readErrorBody({ data: failure.data, node, ran, code: ran ? 'remote' : 'not-executed' });
 }
 
 /** True if the call did not run, and its caller will resend it. */
@@ -18,8 +20,8 @@ export function isRefusal({ code }: ClusterError, ran: boolean): boolean {
 }
 
 /** Returns `too-large` if a payload exceeds the link's limit. `ran` is true for a response, and false for a request. */
-export function findSizeFault({ payloadMaxBytes }: Link, bytes: number, ran: boolean): ClusterError | undefined {
+export function findSizeError({ payloadMaxBytes }: Link, bytes: number, ran: boolean): ClusterError | undefined {
   if (bytes <= payloadMaxBytes) return undefined;
-  const text = `the ${ran ? 'answer' : 'call'} has ${bytes} bytes, and the link takes at most ${payloadMaxBytes}`;
-  return new ClusterError('too-large', text, { ran });
+  const message = `the ${ran ? 'answer' : 'call'} has ${bytes} bytes, and the link takes at most ${payloadMaxBytes}`;
+  return new ClusterError('too-large', message, { ran });
 }

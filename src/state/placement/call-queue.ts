@@ -34,8 +34,8 @@ export class CallQueue {
   hint: string | undefined = undefined;
   #waiting: QueuedCall[] | undefined = undefined;
 
-  constructor(role: string, key: string, hash: number, isAside = false) {
-    this.isParked = isAside;
+  constructor(role: string, key: string, hash: number, isParked = false) {
+    this.isParked = isParked;
     this.role = role;
     this.key = key;
     this.hash = hash;
@@ -74,13 +74,13 @@ export class CallQueues {
   readonly #buckets: (CallQueue | undefined)[] = emptySlots(bucketCount);
 
   /** Finds the queue of a key, or adds it. */
-  queueOf(role: string, key: string, hash: number, isAside = false): CallQueue {
+  queueOf(role: string, key: string, hash: number, isParked = false): CallQueue {
     const bucket = hash & (bucketCount - 1);
     const first = this.#buckets[bucket];
     for (let queue = first; queue !== undefined; queue = queue.next) {
-      if (queue.key === key && queue.role === role && queue.isParked === isAside) return queue;
+      if (queue.key === key && queue.role === role && queue.isParked === isParked) return queue;
     }
-    const queue = new CallQueue(role, key, hash, isAside);
+    const queue = new CallQueue(role, key, hash, isParked);
     queue.next = first;
     this.#buckets[bucket] = queue;
     return queue;

@@ -3,8 +3,8 @@ import { checkFunction, checkInteger, optionError } from '../../base/option-chec
 import { isWellFormed, utf8Length } from '../../base/text.js';
 import { roleNameBytesMax } from './machine/placement-wire.js';
 import type { PlacementRole } from './api.js';
-import { ownKeyMark } from './answer-memory.js';
-import { areSlots, slotsMax } from './placement-rows.js';
+import { internalKeyPrefix } from './answer-memory.js';
+import { isValidSlotCount, slotsMax } from './placement-rows.js';
 
 /** Validates the definition of a role. Throws `invalid-options`. */
 export function checkRole(role: PlacementRole): void {
@@ -14,7 +14,7 @@ export function checkRole(role: PlacementRole): void {
     throw optionError('name', `give 1 to ${roleNameBytesMax} bytes of UTF-8`, name);
   }
   checkInteger('format', format, 1, formatMax);
-  if (!areSlots(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
+  if (!isValidSlotCount(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
   checkInteger('copies', copies, 1, 3);
   if (role.strict === true && (copies === 1 || role.lease === false)) {
     throw optionError(
@@ -31,7 +31,7 @@ export function checkRole(role: PlacementRole): void {
 export function checkKey(key: string): void {
   // A UTF-16 unit has at most three bytes of UTF-8.
   const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;
-  if (key.length > 0 && isShort && isWellFormed(key) && key[0] !== ownKeyMark) return;
+  if (key.length > 0 && isShort && isWellFormed(key) && key[0] !== internalKeyPrefix) return;
   throw new ClusterError(
     'invalid-value',
     `a key has 1 to ${keyBytesMax} bytes of valid UTF-8, and does not begin with a zero character`,

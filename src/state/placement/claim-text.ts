@@ -4,7 +4,7 @@ import type { SlotClaim } from './machine/strict-ledger.js';
 export const claimsPath = '/placement';
 
 /** Encodes a claim as the value of its slot's registry key. */
-export function claimToText({ term, session, holders: replicas, epochs, listedIn, isLeased }: SlotClaim): string {
+export function claimToJson({ term, session, holders: replicas, epochs, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
     token: term.counter,
@@ -19,10 +19,10 @@ export function claimToText({ term, session, holders: replicas, epochs, listedIn
 }
 
 /** Decodes a claim. Returns `undefined` if the JSON is malformed or of a later version. */
-export function textToClaim(text: string): SlotClaim | undefined {
-  const { version, token, owner, epoch, session, holders: replicas, listedIn, leased, epochs } = parseObject(text);
+export function jsonToClaim(json: string): SlotClaim | undefined {
+  const { version, token, owner, epoch, session, holders: replicas, listedIn, leased, epochs } = parseObject(json);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
-  if (!isText(owner) || !isText(session) || !Array.isArray(replicas) || !replicas.every(isText)) return undefined;
+  if (!isString(owner) || !isString(session) || !Array.isArray(replicas) || !replicas.every(isString)) return undefined;
   const claim = {
     term: { counter: token, node: owner, epoch },
     session,
@@ -34,9 +34,9 @@ export function textToClaim(text: string): SlotClaim | undefined {
   return Array.isArray(epochs) && epochs.every(isCount) ? { ...claim, epochs } : undefined;
 }
 
-function parseObject(text: string): Readonly<Record<string, unknown>> {
+function parseObject(json: string): Readonly<Record<string, unknown>> {
   try {
-    const value: unknown = JSON.parse(text);
+    const value: unknown = JSON.parse(json);
     return typeof value === 'object' ? { ...value } : {};
   } catch {
     // The caller logs the unreadable key.
@@ -48,6 +48,6 @@ function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-function isText(value: unknown): value is string {
+function isString(value: unknown): value is string {
   return typeof value === 'string';
 }

@@ -8,7 +8,7 @@ import { registry } from '../registry/feature.js';
 import { sinks } from '../sinks/feature.js';
 import type { Placement } from './api.js';
 import { hasStoredRole } from './api/stored-roles.js';
-import { folderContract } from './folder-contract.js';
+import { dataDirectoryContract } from './folder-contract.js';
 import type { PlacementHostOptions, RunningPlacement } from './start.js';
 
 /** The placement feature, which gives each key an owner and followers. */
@@ -21,7 +21,7 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
     const state = host.storage?.state;
     if (state === undefined) return;
     host.clusterParts.rpc.register(
-      folderContract,
+      dataDirectoryContract,
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
       { id: 'node' },
     );

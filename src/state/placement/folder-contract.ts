@@ -4,7 +4,7 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 export type SlotEnd = readonly [counter: number, last: number];
 
 /** The internal service of nodes with a data directory. They also respond for roles that they have not joined. */
-export const folderContract = defineService('scalebus.placement', {
+export const dataDirectoryContract = defineService('scalebus.placement', {
   version: '1.0.0',
   methods: {
     /** Returns the newest change of each slot of a role in the data directory. Empty if there are no strict records. */

@@ -11,7 +11,7 @@ import type { PlacementRole } from './api.js';
 import type { DegradedNodes } from './api/degraded-nodes.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { PlacementEvent } from './machine/role-context.js';
-import type { MemberFolders } from './role-outsiders.js';
+import type { MemberDataDirectories } from './role-outsiders.js';
 
 export interface HostedRoleDeps {
   readonly self: string;
@@ -23,7 +23,7 @@ export interface HostedRoleDeps {
   readonly machine: PlacementMachine;
   readonly view: RoleView;
   readonly state: StateStore | undefined;
-  readonly dataDirectories: MemberFolders;
+  readonly dataDirectories: MemberDataDirectories;
   readonly registry: () => Registry;
   readonly copies: ReplicationFactor | undefined;
   /** The host on which a node runs. Replicas are placed on different hosts. */

@@ -1,6 +1,6 @@
 import { after, type MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { countReplicas, findCopy } from './machine/confirmations.js';
+import { countReplicas, findInSyncFollower } from './machine/confirmations.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { KeyChange } from './machine/placement-messages.js';
@@ -13,7 +13,7 @@ import type { SlotContents } from './machine/slot-contents.js';
 import { checkKey } from './check-role.js';
 import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
-import { RoleConcerns } from './role-concerns.js';
+import { RoleHealth } from './role-concerns.js';
 import { RoleMode } from './role-mode.js';
 import type { RoleDefinition, HostedRoleDeps } from './hosted-role-deps.js';
 import { RoleOutsiders } from './role-outsiders.js';
@@ -21,7 +21,7 @@ import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
 import { RoleStanding } from './role-standing.js';
 import { RoleStore } from './stored/role-store.js';
-import { createFullError, findFullCopy } from './stored/store-capacity.js';
+import { createFullError, findFullFollower } from './stored/store-capacity.js';
 import { OwnRows } from './own-rows.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';
@@ -50,7 +50,7 @@ export class HostedRole implements PlacedRole {
    */
   readonly ready: Promise<void>;
   /** Resolves `ready`. It is `undefined` once it has been called. */
-  #whenReady: (() => void) | undefined;
+  #resolveReady: (() => void) | undefined;
   #definition: RoleDefinition;
   readonly #deps: HostedRoleDeps;
   readonly #machine: RoleMachine;
@@ -58,7 +58,7 @@ export class HostedRole implements PlacedRole {
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
   readonly #callbacks: RoleCallbacks;
-  readonly #concerns: RoleConcerns;
+  readonly #health: RoleHealth;
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
   readonly #mode: RoleMode;
@@ -78,7 +78,7 @@ export class HostedRole implements PlacedRole {
   /** Set once `leave` or `erase` was called: the promise of `leave`, and its deadline. */
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
   /** Resolves the promise of `leave`. */
-  #whenLeft: (() => void) | undefined;
+  #resolveLeft: (() => void) | undefined;
 
   constructor(definition: RoleDefinition, deps: HostedRoleDeps) {
     const { clock, machine, view, table, logger, state } = deps;
@@ -87,20 +87,20 @@ export class HostedRole implements PlacedRole {
     this.name = definition.name;
     this.slots = view.slots;
     this.ready = new Promise((resolve) => {
-      this.#whenReady = resolve;
+      this.#resolveReady = resolve;
     });
     const { format = 1, stored = true } = definition;
-    const wantsStrict = (): boolean => this.#definition.strict === true;
-    this.#concerns = new RoleConcerns(this.name, deps.concerns);
+    const requestsStrict = (): boolean => this.#definition.strict === true;
+    this.#health = new RoleHealth(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
-      this.#concerns.dropped();
+      this.#health.dropped();
     });
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
     const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
     this.#mode = new RoleMode({
       view,
-      requestsStrict: wantsStrict,
+      requestsStrict,
       wasStrict: this.#store?.isStrict === true,
       ledgerDeps,
     });
@@ -152,7 +152,7 @@ export class HostedRole implements PlacedRole {
 
   /** False while the role is starting or ending on this node. */
   get isSteady(): boolean {
-    return this.#rows.phase === 'settled' && this.#whenReady === undefined;
+    return this.#rows.phase === 'settled' && this.#resolveReady === undefined;
   }
 
   hasMethod(method: string): boolean {
@@ -195,7 +195,7 @@ export class HostedRole implements PlacedRole {
   }
 
   tokenOf(slot: number): number {
-    return this.#owned(slot).ownership?.term.counter ?? 0;
+    return this.#requireOwned(slot).ownership?.term.counter ?? 0;
   }
 
   get missingNodes(): readonly string[] {
@@ -207,7 +207,7 @@ export class HostedRole implements PlacedRole {
   }
 
   read(key: string): Uint8Array | undefined {
-    const { index, contents } = this.#owned(this.slotOf(key));
+    const { index, contents } = this.#requireOwned(this.slotOf(key));
     this.#changes.apply(index);
     return (this.#changes.findPending(index, key) ?? contents.records.get(key))?.value;
   }
@@ -218,14 +218,14 @@ export class HostedRole implements PlacedRole {
 
   writeSlot(slot: number, changes: readonly KeyChange[]): Promise<WriteReceipt> {
     return new Promise((resolve, reject) => {
-      const { ownership } = this.#owned(slot);
+      const { ownership } = this.#requireOwned(slot);
       const waiting = ownership?.waiting.length ?? 0;
       if (waiting >= this.#machine.context.limits.waitingMax) {
         throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
       }
       checkChanges(changes);
-      const done = (copies?: number): void => {
-        if (copies !== undefined) resolve({ copies });
+      const done = (replicaCount?: number): void => {
+        if (replicaCount !== undefined) resolve({ copies: replicaCount });
         else {
           reject(new ClusterError('link-lost', `a change of ${this.name} was not confirmed; it may or may not stay`));
         }
@@ -239,7 +239,7 @@ export class HostedRole implements PlacedRole {
   }
 
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void {
-    const { index, ownership } = this.#owned(this.slotOf(key));
+    const { index, ownership } = this.#requireOwned(this.slotOf(key));
     checkKey(key);
     checkValue(key, value);
     this.#machine.context.effects.woken?.();
@@ -249,12 +249,12 @@ export class HostedRole implements PlacedRole {
 
   findRoomFault(slot: number): ClusterError | undefined {
     const { self, view } = this.#deps;
-    const node = this.#store?.isFull === true ? self : findFullCopy(this.#machine.context, view, slot);
+    const node = this.#store?.isFull === true ? self : findFullFollower(this.#machine.context, view, slot);
     return node === undefined ? undefined : createFullError(node);
   }
 
   records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]> {
-    const state = this.#owned(slot);
+    const state = this.#requireOwned(slot);
     this.#changes.flush(slot);
     return recordsOf(state, test);
   }
@@ -264,7 +264,7 @@ export class HostedRole implements PlacedRole {
     this.#machine.context.drainUntil = this.#deps.clock.now() + drainMs;
     const untilMs = after(this.#deps.clock.now(), Math.max(leaveMsMax, drainMs));
     const left = new Promise<void>((done) => {
-      this.#whenLeft = done;
+      this.#resolveLeft = done;
     });
     this.#leaving = { left, untilMs };
     this.#rows.setPhase('leaving');
@@ -326,14 +326,14 @@ export class HostedRole implements PlacedRole {
       this.#rows.setPhase(phase);
       this.nodesChanged();
     }
-    if (now - this.#flushedAt >= unconfirmedMs) {
+    if (now - this.#flushedAt >= unconfirmedFlushMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
-      this.#concerns.check(this.#machine.context);
-      this.#concerns.checkVersions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
+      this.#health.check(this.#machine.context);
+      this.#health.checkVersions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
       this.#store?.setMetadata(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
-    if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
+    if (this.#resolveReady !== undefined && this.#phases.isReady) this.#markReady();
     this.#calls.checkAll();
     this.#checkLeft();
   }
@@ -341,10 +341,16 @@ export class HostedRole implements PlacedRole {
   info(): RoleInfo {
     const { context } = this.#machine;
     const { isLossless = false } = this.#definition;
-    const kept = { copies: context.settings.copies, strict: this.isStrict, isLossless };
+    const effective = { copies: context.settings.copies, strict: this.isStrict, isLossless };
     const zone = context.ranking.onlyZone;
-    const waiting = this.#concerns.findWaiting(context);
-    return { ...this.countSlots(), records: countRecords(context), kept, waiting, ...(zone !== undefined && { zone }) };
+    const waiting = this.#health.findWaiting(context);
+    return {
+      ...this.countSlots(),
+      records: countRecords(context),
+      kept: effective,
+      waiting,
+      ...(zone !== undefined && { zone }),
+    };
   }
 
   countSlots(): SlotCounts {
@@ -354,7 +360,7 @@ export class HostedRole implements PlacedRole {
   /** The follower that has all confirmed changes of a slot which this node owns. */
   followerOf(slot: number): string | undefined {
     const { ownership } = this.#state(slot);
-    return ownership === undefined ? undefined : findCopy(ownership)?.node;
+    return ownership === undefined ? undefined : findInSyncFollower(ownership)?.node;
   }
 
   rankedFor(slot: number): readonly string[] {
@@ -382,10 +388,10 @@ export class HostedRole implements PlacedRole {
     }
     this.#store?.close();
     this.#mode.ledger?.close();
-    this.#concerns.end();
+    this.#health.end();
     this.#calls.end();
     this.#markReady();
-    this.#whenLeft?.();
+    this.#resolveLeft?.();
   }
 
   /**
@@ -406,7 +412,7 @@ export class HostedRole implements PlacedRole {
     if (this.#store === undefined || this.#leaving !== undefined) return;
     const isFailing = this.#store.isFailing(now);
     this.#rows.setFailing(isFailing);
-    this.#concerns.setDiskFailing(isFailing && !this.#store.isHeld);
+    this.#health.setDiskFailing(isFailing && !this.#store.isHeld);
     const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing, now);
     if (phase === this.#rows.phase) return;
     this.#rows.setPhase(phase);
@@ -416,8 +422,8 @@ export class HostedRole implements PlacedRole {
   }
 
   #markReady(): void {
-    this.#whenReady?.();
-    this.#whenReady = undefined;
+    this.#resolveReady?.();
+    this.#resolveReady = undefined;
   }
 
   #checkMode(now: MonotonicMs): void {
@@ -426,7 +432,7 @@ export class HostedRole implements PlacedRole {
     const mode = this.#mode;
     const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
     if (isChanged) {
-      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#concerns.overruled();
+      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#health.overruled();
       this.#hasChanges = false;
       context.ledger = mode.ledger;
       view.setStrict(this.isStrict, table);
@@ -489,9 +495,9 @@ export class HostedRole implements PlacedRole {
         else this.#store?.replaced(slot, onDisk);
       },
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
-      gaveUp: (nodes) => this.#concerns.gaveUp(nodes),
+      gaveUp: (nodes) => this.#health.gaveUp(nodes),
       count: (event) => {
-        if (event === 'no-holder') this.#concerns.stopped();
+        if (event === 'no-holder') this.#health.stopped();
         count(event);
       },
     };
@@ -504,7 +510,7 @@ export class HostedRole implements PlacedRole {
   }
 
   /** The state of a slot that this node owns. Throws `unavailable` for any other slot. */
-  #owned(slot: number): SlotState {
+  #requireOwned(slot: number): SlotState {
     const state = this.#state(slot);
     if (state.ownership === undefined) {
       throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`, { ran: false });
@@ -518,10 +524,10 @@ export class HostedRole implements PlacedRole {
     const isFree = slots.every(({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty));
     if (!isFree || this.#store?.isIdle === false) {
       if (this.#deps.clock.now() < this.#leaving.untilMs) return;
-      const text =
+      const message =
         'a handover did not end in time, so the other nodes continue from their replicas, as after a crash: ' +
         'start this node again with its data directory, and stop no other until scalebus_placement_incomplete is 0';
-      this.#deps.logger.warn(text, { role: this.name });
+      this.#deps.logger.warn(message, { role: this.name });
     }
     if (isClosing) this.#reportAbandoned();
     this.end();
@@ -535,6 +541,6 @@ export class HostedRole implements PlacedRole {
 }
 
 /** Min interval between flushes of `writeUnconfirmed` changes. In effect they are sent at every second tick. */
-const unconfirmedMs = 150;
+const unconfirmedFlushMs = 150;
 /** Max time that `leave` waits for the handovers, unless running calls were given longer. */
 const leaveMsMax = 12_000;

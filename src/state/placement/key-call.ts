@@ -9,7 +9,7 @@ import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/a
 import type { KeyCall as KeyCallRequest } from './api.js';
 import { findMissingMethod } from './api/missing-method.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
-import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
+import { streamFailureToError, findSizeError, isRefusal } from './call-faults.js';
 import type { CallQueue, QueuedCall } from './call-queue.js';
 import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
 
@@ -24,7 +24,7 @@ export type CallTarget =
   | { readonly kind: 'no-role' };
 
 /** The services that a `KeyCall` uses. `KeyCaller` implements them. */
-export interface KeyCallOwner {
+export interface KeyCallContext {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly isStopped: boolean;
@@ -53,7 +53,7 @@ export interface KeyCallOwner {
  * One outgoing call to the owner of a key, from `Placement.call` until its promise settles. The owner may be this node,
  * and may change meanwhile. The object is also the sink of its response stream and its own entry in the timer wheel.
  *
- * A call is waiting in its `CallQueue` (`#at` is undefined), in flight to a node (`#at` is set), or over. It goes back
+ * A call is waiting in its `CallQueue` (`#sentTo` is undefined), in flight to a node (`#sentTo` is set), or over. It goes back
  * to waiting when the node redirects or refuses it, or does not have its method yet. After a lost link it is resent
  * only if it is repeatable.
  *
@@ -76,28 +76,29 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   wheelPrevious: WheelEntry | undefined = undefined;
   wheelSlot = -1;
   wheelTick = 0;
-  readonly #owner: KeyCallOwner;
+  readonly #context: KeyCallContext;
   readonly #timeoutMs: number;
-  #resolve: (answer: Uint8Array) => void = ignore;
+  #resolve: (response: Uint8Array) => void = ignore;
   #reject: (error: ClusterError) => void = ignore;
   #unlisten: Unlisten | undefined;
   #stream: Stream | undefined;
   /** The owner to which the call is in flight; `undefined` while it waits. */
-  #at: string | undefined;
+  #sentTo: string | undefined;
   /** True once the current attempt was sent over a link, or has entered the local handler. */
-  #mayRun = false;
+  #mayHaveRun = false;
   /** True if an earlier attempt lost its link, and so may have run. */
   #wasLost = false;
   /** True once the call has waited. Until then its remaining time is the full timeout, without a read of the clock. */
   #hasWaited = false;
   /** How often the call was redirected by a node that does not own the key. */
-  #moves = 0;
+  #redirects = 0;
   /** Set when an owner did not have the method: that owner, its error and the method. */
-  #missing: { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string } | undefined =
-    undefined;
+  #missingMethod:
+    | { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string }
+    | undefined = undefined;
 
-  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number, queue: CallQueue) {
-    this.#owner = owner;
+  constructor(owner: KeyCallContext, request: KeyCallRequest, number: number, queue: CallQueue) {
+    this.#context = owner;
     this.request = request;
     this.number = number;
     this.queue = queue;
@@ -115,11 +116,11 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   get from(): string {
-    return this.#owner.self.name;
+    return this.#context.self.name;
   }
 
   get id(): CallId | undefined {
-    return callId(this.#owner.self, this.number, this.#owner.oldestOpen);
+    return callId(this.#context.self, this.number, this.#context.oldestOpen);
   }
 
   begin(): Promise<Uint8Array> {
@@ -134,39 +135,42 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   /** Sends the call to the owner, as far as this node knows it. */
   attempt(hint: string | undefined): void {
     const { request, queue } = this;
-    const target = this.#owner.findTarget(queue, hint);
-    if (target.kind === 'no-role' && !this.#wasLost && !this.#isYoung) {
+    const target = this.#context.findTarget(queue, hint);
+    if (target.kind === 'no-role' && !this.#wasLost && !this.#isInUpdateWait) {
       this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
       return;
     }
-    if (target.kind === 'wait' || target.kind === 'no-role' || !this.#mayTake(target)) {
+    if (target.kind === 'wait' || target.kind === 'no-role' || !this.#maySendTo(target)) {
       this.#wait();
       return;
     }
-    if (queue.sent === 0 && request.ordered === true) queue.series = this.#owner.nextSequence();
+    if (queue.sent === 0 && request.ordered === true) queue.series = this.#context.nextSequence();
     queue.route = target.route;
     queue.sent += 1;
-    this.#at = target.owner;
+    this.#sentTo = target.owner;
     if (target.kind === 'here') target.route.serve(this);
     else this.#send(target.route, target.owner);
   }
 
   onDeadline(): void {
-    if (this.#owner.isStopped) {
-      const ran = this.#mayRun || this.#wasLost ? {} : { ran: false };
+    if (this.#context.isStopped) {
+      const ran = this.#mayHaveRun || this.#wasLost ? {} : { ran: false };
       this.#end(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
       return;
     }
     const why = this.#explainMissing();
-    if (this.#missing !== undefined && why === '' && !this.#mayRun && !this.#wasLost) {
-      this.#end(this.#missing.error);
+    if (this.#missingMethod !== undefined && why === '' && !this.#mayHaveRun && !this.#wasLost) {
+      this.#end(this.#missingMethod.error);
       return;
     }
     const what = `${this.key} of ${this.request.role}`;
     const time = `within ${this.#timeoutMs} ms`;
     this.#end(
-      this.#mayRun || this.#wasLost
-        ? new ClusterError('deadline-exceeded', `${this.#at ?? 'the owner'} did not answer for ${what} ${time}${why}`)
+      this.#mayHaveRun || this.#wasLost
+        ? new ClusterError(
+            'deadline-exceeded',
+            `${this.#sentTo ?? 'the owner'} did not answer for ${what} ${time}${why}`,
+          )
         : new ClusterError('unavailable', `${what} had no owner ${why === '' ? '' : 'with the method '}${time}${why}`, {
             ran: false,
           }),
@@ -174,21 +178,22 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   entered(): void {
-    this.#mayRun = true;
+    this.#mayHaveRun = true;
   }
 
-  respond(answer: Uint8Array): void {
-    if (this.#close()) this.#resolve(answer);
+  respond(response: Uint8Array): void {
+    if (this.#close()) this.#resolve(response);
   }
 
   moved(owner: string | undefined): void {
     if (this.isOver) return;
-    this.#moves += 1;
+    this.#redirects += 1;
     this.queue.hint = owner;
     this.#wait();
-    const { clock } = this.#owner;
-    if (this.#moves < movesMax) this.#resumeQueue();
-    else if (this.#moves < 4 * movesMax) clock.setTimer(after(clock.now(), this.#moves), () => this.queue.resume());
+    const { clock } = this.#context;
+    if (this.#redirects < redirectsMax) this.#resumeQueue();
+    else if (this.#redirects < 4 * redirectsMax)
+      clock.setTimer(after(clock.now(), this.#redirects), () => this.queue.resume());
   }
 
   fail(error: ClusterError, ran: boolean): void {
@@ -209,8 +214,8 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     // The response already ends the stream.
   }
 
-  onFail(fault: StreamFault): void {
-    const error = faultToError(fault, this.#at ?? '');
+  onFail(failure: StreamFault): void {
+    const error = streamFailureToError(failure, this.#sentTo ?? '');
     this.fail(error, error.ran !== false);
   }
 
@@ -227,22 +232,22 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   get #remainingMs(): number {
-    return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
+    return this.#hasWaited ? this.deadlineAt - this.#context.clock.now() : this.#timeoutMs;
   }
 
   /**
    * True during the first `updateWaitMs` of the call, when the table update about a node that has just joined the role
    * may still be in flight.
    */
-  get #isYoung(): boolean {
-    return this.deadlineAt - this.#owner.clock.now() >= this.#timeoutMs - updateWaitMs;
+  get #isInUpdateWait(): boolean {
+    return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - updateWaitMs;
   }
 
   /** The end of the timeout message if an owner did not have the method and another node has it; otherwise empty. */
   #explainMissing(): string {
-    if (this.#missing === undefined) return '';
-    const { owner, method } = this.#missing;
-    const node = this.#owner.findNodeWith(this.request.role, method);
+    if (this.#missingMethod === undefined) return '';
+    const { owner, method } = this.#missingMethod;
+    const node = this.#context.findNodeWith(this.request.role, method);
     return node === undefined ? '' : `: node ${node} has ${method}, but the owner ${owner} runs another version`;
   }
 
@@ -253,19 +258,19 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   #expectsMethod(error: ClusterError): boolean {
     const method = findMissingMethod(error);
     if (method === undefined) return false;
-    if (!this.#isYoung && this.#owner.findNodeWith(this.request.role, method) === undefined) return false;
-    this.#missing = { owner: this.#at, error, method };
-    if (this.request.ordered === true && !this.queue.isParked) this.#stepAside();
+    if (!this.#isInUpdateWait && this.#context.findNodeWith(this.request.role, method) === undefined) return false;
+    this.#missingMethod = { owner: this.#sentTo, error, method };
+    if (this.request.ordered === true && !this.queue.isParked) this.#park();
     return true;
   }
 
   /** False if the call could overtake an earlier one, or if the owner would have to store too many responses. */
-  #mayTake({ owner, route }: { readonly owner: string; readonly route: unknown }): boolean {
+  #maySendTo({ owner, route }: { readonly owner: string; readonly route: unknown }): boolean {
     const { queue } = this;
     if (queue.hasWaiting) return false;
     // Near the deadline, do not retry an owner without the method. If its refusal came too late, the caller could not
     // know that the call has not run.
-    if (owner === this.#missing?.owner && this.#remainingMs < updateWaitMs) return false;
+    if (owner === this.#missingMethod?.owner && this.#remainingMs < updateWaitMs) return false;
     return queue.sent === 0 || (queue.route === route && (this.number === 0 || queue.sent < repeatableMax));
   }
 
@@ -276,17 +281,17 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       key: request.key,
       remainingMs: this.#remainingMs,
       number,
-      oldestOpen: number === 0 ? 0 : this.#owner.oldestOpen,
+      oldestOpen: number === 0 ? 0 : this.#context.oldestOpen,
       series: queue.series,
       follows: queue.sent > 1,
-      relay: owner === link.peer.name ? undefined : { owner, caller: this.#owner.self },
+      relay: owner === link.peer.name ? undefined : { owner, caller: this.#context.self },
     });
-    const tooLarge = findSizeFault(link, metadata.length + request.body.length, false);
+    const tooLarge = findSizeError(link, metadata.length + request.body.length, false);
     if (tooLarge !== undefined) {
       this.#end(tooLarge);
       return;
     }
-    this.#mayRun = true;
+    this.#mayHaveRun = true;
     const stream = link.open(
       { kind: 'placement', interaction: 'response', credit: 1, metadata, data: request.body },
       this,
@@ -296,32 +301,32 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   #wait(): void {
-    if (this.#at !== undefined) this.queue.sent -= 1;
-    this.#at = undefined;
+    if (this.#sentTo !== undefined) this.queue.sent -= 1;
+    this.#sentTo = undefined;
     this.#stream = undefined;
-    this.#mayRun = false;
+    this.#mayHaveRun = false;
     this.#hasWaited = true;
-    if (this.#owner.wait(this)) {
+    if (this.#context.wait(this)) {
       this.queue.hold(this);
       return;
     }
-    const text = `too many calls wait for owners of role ${this.request.role}`;
-    this.#end(new ClusterError('overloaded', text, { ran: this.#wasLost }));
+    const message = `too many calls wait for owners of role ${this.request.role}`;
+    this.#end(new ClusterError('overloaded', message, { ran: this.#wasLost }));
   }
 
   /**
    * Parks the call in a separate queue. The wait for its method can last as long as a deploy, so later calls go first.
    */
-  #stepAside(): void {
-    if (this.#at !== undefined) this.queue.sent -= 1;
-    this.#at = undefined;
+  #park(): void {
+    if (this.#sentTo !== undefined) this.queue.sent -= 1;
+    this.#sentTo = undefined;
     if (this.queue.hasWaiting) this.#resumeQueue();
-    this.queue = this.#owner.park(this);
+    this.queue = this.#context.park(this);
   }
 
   #resumeQueue(): void {
     const { queue } = this;
-    if (queue.sent === 0) this.#owner.clock.afterTurn(() => queue.resume());
+    if (queue.sent === 0) this.#context.clock.afterTurn(() => queue.resume());
   }
 
   #end(error: ClusterError): void {
@@ -335,8 +340,8 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (this.isOver) return false;
     this.isOver = true;
     this.#unlisten?.();
-    this.#owner.ended(this);
-    if (this.#at === undefined) return true;
+    this.#context.ended(this);
+    if (this.#sentTo === undefined) return true;
     this.queue.sent -= 1;
     if (this.queue.hasWaiting) this.#resumeQueue();
     return true;
@@ -348,14 +353,14 @@ const timeoutMsDefault = 10_000;
  * From this many redirects on, the call pauses for some milliseconds before it is resent. From four times as many on,
  * it waits for a table update or the next tick.
  */
-const movesMax = 3;
+const redirectsMax = 3;
 /** How long a call waits for an update from another node, such as that it has the role or the method. */
 const updateWaitMs = 1000;
 /** Max repeatable calls to one key that are in flight together. */
 const repeatableMax = 256;
 
 /** The resolver functions of the most recently created promise. Capturing them here saves a closure for each call. */
-const captured: { resolve: (answer: Uint8Array) => void; reject: (error: ClusterError) => void } = {
+const captured: { resolve: (response: Uint8Array) => void; reject: (error: ClusterError) => void } = {
   resolve: ignore,
   reject: ignore,
 };

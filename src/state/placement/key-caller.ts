@@ -7,7 +7,7 @@ import type { Link, Links } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
 import { CallQueue, CallQueues } from './call-queue.js';
-import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
+import { type CallTarget, KeyCall, type KeyCallContext } from './key-call.js';
 import { listsMethod, methodsKey, slotsMax } from './placement-rows.js';
 import type { HostedRole } from './hosted-role.js';
 import type { RoleView } from './role-view.js';
@@ -24,7 +24,7 @@ export interface KeyCallerDeps {
 }
 
 /** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
-export class KeyCaller implements KeyCallOwner {
+export class KeyCaller implements KeyCallContext {
   readonly clock: Clock;
   oldestOpen = 1;
   isStopped = false;
@@ -37,11 +37,11 @@ export class KeyCaller implements KeyCallOwner {
   /** Numbers of the open calls that may be repeated. */
   readonly #repeatable = new Set<number>();
   /** For each owner without a link to this node, when that was first noticed. */
-  readonly #unlinked = new Map<string, MonotonicMs>();
+  readonly #unlinkedSince = new Map<string, MonotonicMs>();
   /** The pending `drain`: how many calls with a sequence up to `upTo` are still open. */
   #draining: { open: number; readonly upTo: number; readonly done: () => void } | undefined;
   /** Roles whose retry is scheduled for the end of this turn. */
-  readonly #checked = new Set<string>();
+  readonly #retryScheduled = new Set<string>();
   #lastNumber = 0;
   #lastSequence = 0;
 
@@ -85,24 +85,24 @@ export class KeyCaller implements KeyCallOwner {
 
   /** Retries the waiting calls of a role at the end of the turn, because its owners may be known now. */
   check(role: string): void {
-    if (!this.#waiting.has(role) || this.#checked.has(role)) return;
-    this.#checked.add(role);
+    if (!this.#waiting.has(role) || this.#retryScheduled.has(role)) return;
+    this.#retryScheduled.add(role);
     this.clock.afterTurn(() => {
-      this.#checked.delete(role);
+      this.#retryScheduled.delete(role);
       this.#retry(role);
     });
   }
 
   /** Retries all waiting calls. Called at each tick. */
   checkAll(): void {
-    for (const [node, since] of this.#unlinked) {
+    for (const [node, since] of this.#unlinkedSince) {
       const isOver = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
-      if (isOver) this.#unlinked.delete(node);
+      if (isOver) this.#unlinkedSince.delete(node);
     }
     // Iterate over a copy, because calls that must wait longer are added again.
     const roles = [...this.#waiting.keys()];
     for (const role of roles) {
-      this.#tellWanted(role);
+      this.#requestTakeovers(role);
       this.#retry(role);
     }
   }
@@ -142,9 +142,9 @@ export class KeyCaller implements KeyCallOwner {
     const queues = (this.#queues ??= new CallQueues());
     queue.open -= 1;
     if (queue.open === 0) queues.remove(queue);
-    const aside = queues.queueOf(queue.role, queue.key, queue.hash, true);
-    aside.open += 1;
-    return aside;
+    const parked = queues.queueOf(queue.role, queue.key, queue.hash, true);
+    parked.open += 1;
+    return parked;
   }
 
   ended(call: KeyCall): void {
@@ -168,8 +168,8 @@ export class KeyCaller implements KeyCallOwner {
    */
   #findRelay(owner: string, view: RoleView): Link | undefined {
     const now = this.clock.now();
-    const since = this.#unlinked.get(owner) ?? now;
-    this.#unlinked.set(owner, since);
+    const since = this.#unlinkedSince.get(owner) ?? now;
+    this.#unlinkedSince.set(owner, since);
     const turn = Math.floor((now - since) / relayTurnMs);
     // Do not relay at first, when it is more likely that the owner has failed. A relayed call would then have an
     // unknown result.
@@ -182,7 +182,7 @@ export class KeyCaller implements KeyCallOwner {
    * Sends `requestTakeover` for each slot without an owner that calls are waiting for, because the takeovers of a large role are
    * throttled. Nodes of earlier releases are skipped: they do not throttle, and do not know the message.
    */
-  #tellWanted(role: string): void {
+  #requestTakeovers(role: string): void {
     const { findHosted, findView, requestTakeover } = this.#deps;
     const view = findView(role);
     if (view === undefined || view.slots <= unthrottledSlotsMax) return;
@@ -207,5 +207,5 @@ export class KeyCaller implements KeyCallOwner {
 const openMax = 100_000;
 /** How long one relay node is used before the next one is tried. */
 const relayTurnMs = 1000;
-/** Time after which an entry of `#unlinked` is removed, so that nodes which are gone take no memory. */
+/** Time after which an entry of `#unlinkedSince` is removed, so that nodes which are gone take no memory. */
 const unlinkedMsMax = 600_000;

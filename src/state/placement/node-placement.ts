@@ -32,11 +32,11 @@ import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
 import { HostedRole } from './hosted-role.js';
 import type { RoleDefinition } from './hosted-role-deps.js';
-import type { MemberFolders } from './role-outsiders.js';
+import type { MemberDataDirectories } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
 import { StoreCapacity } from './stored/store-capacity.js';
-import type { SparedRecords } from './api/spared-records.js';
+import type { RetainedRecords } from './api/spared-records.js';
 
 export interface NodePlacementDeps {
   readonly links: Links;
@@ -52,8 +52,8 @@ export interface NodePlacementDeps {
   readonly startup: Pick<Startup, 'add'>;
   /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
-  readonly spared?: SparedRecords | undefined;
-  readonly dataDirectories: MemberFolders;
+  readonly spared?: RetainedRecords | undefined;
+  readonly dataDirectories: MemberDataDirectories;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of the node. */
   readonly copies: ReplicationFactor | undefined;
@@ -102,7 +102,7 @@ export class NodePlacement implements Placement {
    * process.
    */
   #restMs = 0;
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   readonly #capacity: StoreCapacity;
   /** The promise of `stop`, once that was called. */
   #stopping: Promise<void> | undefined;
@@ -112,8 +112,8 @@ export class NodePlacement implements Placement {
   constructor(deps: NodePlacementDeps) {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
-    this.#faults = new WarningLog(deps.clock, deps.logger);
-    this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#faults);
+    this.#errorLog = new WarningLog(deps.clock, deps.logger);
+    this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#errorLog);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
     this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(clock.now()), rest: () => this.#rest() });
@@ -198,12 +198,12 @@ export class NodePlacement implements Placement {
     if (this.#stopping !== undefined) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
     checkRole(role);
     const { name, slots = slotsDefault } = role;
-    const copies = this.findReplicaOnly(name);
-    if (copies?.slots === slots) {
-      copies.redefine(role);
-      return copies;
+    const replicaRole = this.findReplicaOnly(name);
+    if (replicaRole?.slots === slots) {
+      replicaRole.redefine(role);
+      return replicaRole;
     }
-    copies?.end();
+    replicaRole?.end();
     return beginOutsideCalls(() => this.#createHosted(role, slots));
   }
 
@@ -217,8 +217,8 @@ export class NodePlacement implements Placement {
     const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
     const view = isUsable ? known : this.#createView(name, slots);
     if (view.slots !== slots) {
-      const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
-      throw new ClusterError('invalid-options', text);
+      const message = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
+      throw new ClusterError('invalid-options', message);
     }
     const { table, clock, logger, state, registry, concerns, copies, dataDirectories, degraded } = this.#deps;
     this.#deps.spared?.prepare(name);
@@ -309,7 +309,7 @@ export class NodePlacement implements Placement {
     table.set(nodeRow, nodeRowValue(false));
     // Calls keep arriving until the other nodes know that this node owns nothing.
     await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
-    await waitFor(clock, ownCallsMs, (done) => this.#caller.drain(done));
+    await waitFor(clock, ownCallsWaitMs, (done) => this.#caller.drain(done));
   }
 
   close(): void {
@@ -348,17 +348,17 @@ export class NodePlacement implements Placement {
     // Drop the messages of an older or newer epoch of the sender than the one known here. The sender repeats them.
     const isKnown = epoch === from.epoch;
     let lastRole = '';
-    let isMisfit = false;
+    let isMismatched = false;
     return readItem(item, {
       node: (message) => {
         if (isKnown) this.#machine.receiveNode(from.name, message, now);
       },
       slot: (role, message) => {
         if (role !== lastRole) {
-          isMisfit = this.#hostedRoles.has(role) && this.#views.get(role)?.mismatched.has(from.name) === true;
+          isMismatched = this.#hostedRoles.has(role) && this.#views.get(role)?.mismatched.has(from.name) === true;
         }
         lastRole = role;
-        if (!isMisfit && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
+        if (!isMismatched && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
       },
     });
   }
@@ -432,8 +432,8 @@ export class NodePlacement implements Placement {
    * Logs the warning for an event, if it has one. The log is rate-limited, so that many affected slots cause one line.
    */
   #warn(role: string, event: string): void {
-    const text = warnings[event];
-    if (text !== undefined) this.#faults.warn(text, role, { role });
+    const message = warnings[event];
+    if (message !== undefined) this.#errorLog.warn(message, role, { role });
   }
 
   #count(event: string): void {
@@ -451,7 +451,7 @@ function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlace
 }
 
 /** How long a stopping node waits for the responses to its own calls. */
-const ownCallsMs = 2000;
+const ownCallsWaitMs = 2000;
 const slotsDefault = 4096;
 const warnings: Readonly<Record<string, string>> = {
   partial:

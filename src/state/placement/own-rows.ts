@@ -21,9 +21,9 @@ export class OwnRows {
   readonly #clock: Clock;
   readonly #slots: readonly SlotState[];
   /** Indexes of the rows of owned slots that must be rewritten at the end of this turn. */
-  readonly #changed = new Set<number>();
+  readonly #changedRows = new Set<number>();
   #row: RoleRow;
-  #isOver = false;
+  #isRemoved = false;
 
   constructor(
     role: string,
@@ -65,12 +65,12 @@ export class OwnRows {
 
   /** Called when this node gains or loses a slot. The changes of one turn of the event loop are published together. */
   slotChanged(slot: number): void {
-    if (this.#changed.size === 0) this.#clock.afterTurn(() => this.#tell());
-    this.#changed.add(Math.floor(slot / slotsPerRow));
+    if (this.#changedRows.size === 0) this.#clock.afterTurn(() => this.#publishOwned());
+    this.#changedRows.add(Math.floor(slot / slotsPerRow));
   }
 
   remove(): void {
-    this.#isOver = true;
+    this.#isRemoved = true;
     this.#table.remove(roleKey(this.#role));
     this.#table.remove(methodsKey(this.#role));
     for (let part = 0; part * slotsPerRow < this.#slots.length; part += 1) {
@@ -78,10 +78,10 @@ export class OwnRows {
     }
   }
 
-  #tell(): void {
-    const changed = [...this.#changed];
-    this.#changed.clear();
-    if (this.#isOver) return;
+  #publishOwned(): void {
+    const changed = [...this.#changedRows];
+    this.#changedRows.clear();
+    if (this.#isRemoved) return;
     for (const part of changed) {
       const slots = this.#slots.slice(part * slotsPerRow, (part + 1) * slotsPerRow);
       const counters = slots.map(({ ownership }) => ownership?.term.counter ?? 0);

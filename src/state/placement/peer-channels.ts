@@ -47,10 +47,10 @@ export class PeerChannels {
   /** Channels that were written to in this turn, and are flushed at its end. */
   readonly #written = new Set<Channel>();
   /** This turn's messages for nodes without a channel. A third node relays them. */
-  readonly #detours = new Map<string, ItemWriter>();
+  readonly #relayItems = new Map<string, ItemWriter>();
   /** The nodes to which a channel should be open. */
-  #wanted: ReadonlySet<string> = new Set();
-  #isFlushPlanned = false;
+  #targets: ReadonlySet<string> = new Set();
+  #isFlushScheduled = false;
 
   constructor(deps: PeerChannelsDeps) {
     this.#deps = deps;
@@ -58,8 +58,8 @@ export class PeerChannels {
 
   /** Opens a channel to each of these nodes that has a link, and closes the others. Called when nodes or links change. */
   update(nodes: readonly string[]): void {
-    this.#wanted = new Set(nodes);
-    for (const [node, channel] of this.#channels) if (!this.#wanted.has(node)) this.#close(node, channel);
+    this.#targets = new Set(nodes);
+    for (const [node, channel] of this.#channels) if (!this.#targets.has(node)) this.#close(node, channel);
     for (const node of nodes) this.#open(node);
   }
 
@@ -110,12 +110,12 @@ export class PeerChannels {
 
   #receive(from: NodeId, item: Uint8Array): boolean {
     const reader = new ByteReader(item);
-    if (item[0] !== passTag && item[0] !== passedTag) return this.#deps.receive(from, reader);
+    if (item[0] !== relayTag && item[0] !== relayedTag) return this.#deps.receive(from, reader);
     const tag = reader.u8();
     const name = reader.text(nodeNameBytesMax);
-    if (tag === passedTag) return this.#deps.receive({ name, epoch: reader.varint() }, reader);
+    if (tag === relayedTag) return this.#deps.receive({ name, epoch: reader.varint() }, reader);
     const writer = new ByteWriter(item.length);
-    writer.u8(passedTag);
+    writer.u8(relayedTag);
     writer.text(from.name);
     writer.varint(from.epoch);
     writer.bytes(reader.rest());
@@ -132,7 +132,7 @@ export class PeerChannels {
   #open(node: string): void {
     const known = this.#channels.get(node);
     const link = this.#deps.links.findLink(node);
-    if (link === undefined || !this.#wanted.has(node) || known?.link === link) return;
+    if (link === undefined || !this.#targets.has(node) || known?.link === link) return;
     const channel = new Channel(link);
     const reopen = (): void => {
       if (this.#channels.get(node) !== channel) return;
@@ -165,39 +165,39 @@ export class PeerChannels {
 
   #begin(node: string): ItemWriter {
     const channel = this.#channels.get(node);
-    if (channel === undefined) return this.#detours.get(node) ?? this.#beginDetour(node);
+    if (channel === undefined) return this.#relayItems.get(node) ?? this.#beginRelayItem(node);
     const { writer } = channel;
     if (writer.length >= itemBytes) channel.cut();
     if (writer.length > 0) return channel;
     writer.u8(placementWireVersion);
     this.#written.add(channel);
-    this.#planFlush();
+    this.#scheduleFlush();
     return channel;
   }
 
-  #beginDetour(node: string): ItemWriter {
-    const detour = { writer: new ByteWriter(64), role: undefined };
-    detour.writer.u8(passTag);
-    detour.writer.text(node);
-    detour.writer.u8(placementWireVersion);
-    this.#detours.set(node, detour);
-    this.#planFlush();
-    return detour;
+  #beginRelayItem(node: string): ItemWriter {
+    const relayItem = { writer: new ByteWriter(64), role: undefined };
+    relayItem.writer.u8(relayTag);
+    relayItem.writer.text(node);
+    relayItem.writer.u8(placementWireVersion);
+    this.#relayItems.set(node, relayItem);
+    this.#scheduleFlush();
+    return relayItem;
   }
 
-  #planFlush(): void {
-    if (this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#deps.clock.afterTurn(() => {
-      this.#isFlushPlanned = false;
+      this.#isFlushScheduled = false;
       for (const channel of this.#written) this.#flush(channel.link.peer.name, channel);
       this.#written.clear();
-      if (this.#detours.size === 0) return;
+      if (this.#relayItems.size === 0) return;
       // Rotate the relay node, because it may have no link to the receiver either.
-      const turn = Math.floor(this.#deps.clock.now() / detourTurnMs);
-      const third = [...this.#channels.values()][turn % this.#channels.size];
-      for (const { writer } of this.#detours.values()) this.#sendItem(third, writer.view());
-      this.#detours.clear();
+      const turn = Math.floor(this.#deps.clock.now() / relayTurnMs);
+      const relay = [...this.#channels.values()][turn % this.#channels.size];
+      for (const { writer } of this.#relayItems.values()) this.#sendItem(relay, writer.view());
+      this.#relayItems.clear();
     });
   }
 
@@ -300,12 +300,12 @@ function toPart(item: Uint8Array, start: number): Uint8Array {
   return part;
 }
 
-const passTag = 128;
-const passedTag = 129;
+const relayTag = 128;
+const relayedTag = 129;
 const partTag = 130;
 const lastPartTag = 131;
 const partBytes = 262_144;
-const detourTurnMs = 1000;
+const relayTurnMs = 1000;
 /** Max items in flight to a node. */
 const creditWindow = 32;
 /** Size at which an item is finished, so that the next message begins a new one. */

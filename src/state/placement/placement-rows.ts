@@ -75,8 +75,8 @@ export interface RoleKey {
 }
 
 /** The value of the row `node`. */
-export function nodeRowValue(isPart: boolean): Uint8Array {
-  return Uint8Array.of(rowVersion, isPart ? 1 : 0);
+export function nodeRowValue(isParticipating: boolean): Uint8Array {
+  return Uint8Array.of(rowVersion, isParticipating ? 1 : 0);
 }
 
 /** Reads the value of the row `node`. */
@@ -154,7 +154,7 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const row = { slots: reader.varint(), copies: reader.u8(), format: reader.varint() };
   const phase = phases[reader.u8()];
   const strict = reader.u8() === 1;
-  if (!reader.ok || version !== rowVersion || phase === undefined || !areSlots(row.slots)) return undefined;
+  if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
   const isFailing = reader.remaining > 0 && reader.u8() === 1;
   if (reader.remaining < 2) return { ...row, phase, strict, isFailing };
   const flags = reader.u8();
@@ -172,7 +172,7 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
 }
 
 /** True if a role may have this number of slots: a power of two up to `slotsMax`. */
-export function areSlots(slots: number): boolean {
+export function isValidSlotCount(slots: number): boolean {
   return Number.isInteger(slots) && slots > 0 && slots <= slotsMax && (slots & (slots - 1)) === 0;
 }
 

@@ -5,7 +5,7 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { nodeRow, placementCapability, takesPart } from './placement-rows.js';
 
-export interface PresentNodesParts {
+export interface PresentNodesDeps {
   readonly membership: Membership;
   readonly links: Links;
   readonly table: SharedTable;
@@ -13,10 +13,10 @@ export interface PresentNodesParts {
 
 /** The other nodes that take part in placement, as this node sees them. */
 export class PresentNodes {
-  readonly #parts: PresentNodesParts;
+  readonly #deps: PresentNodesDeps;
   readonly #epochs = new Map<string, number>();
   /** The epochs of members that run a release without placement, by name. */
-  readonly #without = new Map<string, number>();
+  readonly #withoutPlacement = new Map<string, number>();
   /** Since when no other node has been present. */
   #aloneSince: number | undefined;
   /** Since when the table of at least one member has been missing. */
@@ -24,8 +24,8 @@ export class PresentNodes {
   /** Members of which this node does not know yet whether they take part. */
   #unknown: readonly NodeId[] = [];
 
-  constructor(parts: PresentNodesParts) {
-    this.#parts = parts;
+  constructor(deps: PresentNodesDeps) {
+    this.#deps = deps;
   }
 
   get names(): readonly string[] {
@@ -46,7 +46,7 @@ export class PresentNodes {
    * shut down gracefully, and whether anything changed.
    */
   refresh(): { readonly gone: readonly string[]; readonly stopped: readonly string[]; readonly isChanged: boolean } {
-    const { table } = this.#parts;
+    const { table } = this.#deps;
     const found = new Map<string, number>();
     const stopped: string[] = [];
     this.#unknown = this.#others();
@@ -99,17 +99,17 @@ export class PresentNodes {
   }
 
   #others(): readonly NodeId[] {
-    const { membership } = this.#parts;
+    const { membership } = this.#deps;
     // A fixed list has epoch 0 for members that nobody has reached yet.
     return membership.members().filter(({ name, epoch }) => name !== membership.self.name && epoch > 0);
   }
 
   #isKnown(member: NodeId): boolean {
-    const { table, links } = this.#parts;
-    if (table.rowsOf(member).has(nodeRow) || this.#without.get(member.name) === member.epoch) return true;
+    const { table, links } = this.#deps;
+    if (table.rowsOf(member).has(nodeRow) || this.#withoutPlacement.get(member.name) === member.epoch) return true;
     const peer = links.findLink(member.name)?.peer;
     if (peer?.epoch !== member.epoch || peer.capabilities.has(placementCapability)) return false;
-    this.#without.set(member.name, member.epoch);
+    this.#withoutPlacement.set(member.name, member.epoch);
     return true;
   }
 }

@@ -8,7 +8,7 @@ import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './mach
 import { watchLostNodes } from '../registry/api/lost-nodes.js';
 import type { RegistryChange } from '../registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
-import { claimsPath, claimToText, textToClaim } from './claim-text.js';
+import { claimsPath, claimToJson, jsonToClaim } from './claim-text.js';
 
 export interface RegistryLedgerDeps {
   readonly registry: Registry;
@@ -218,11 +218,11 @@ export class RegistryLedger implements StrictLedger {
       if (this.#entries.delete(path)) this.#deleted.add(path);
     } else if (path.startsWith(this.#sessionPath(''))) this.#sessions.add(path);
     else {
-      const claim = textToClaim(change.value);
+      const claim = jsonToClaim(change.value);
       if (claim === undefined) {
         this.unreadable.add(path);
         this.#deps.logger.error('a key of a strict role cannot be read, so its slot stops', { path });
-      } else this.#keep(path, { ...claim, revision: change.revision });
+      } else this.#cacheEntry(path, { ...claim, revision: change.revision });
     }
   }
 
@@ -235,7 +235,7 @@ export class RegistryLedger implements StrictLedger {
    * Caches a claim, unless a newer one is known. Of a void claim only the term is retained, because tokens must keep
    * growing.
    */
-  #keep(path: string, entry: LedgerEntry): void {
+  #cacheEntry(path: string, entry: LedgerEntry): void {
     if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
     const isVoid = entry.revision < this.#endedAt;
     this.#entries.set(path, isVoid ? { ...entry, session: '', holders: [], listedIn: 0 } : entry);
@@ -254,9 +254,10 @@ export class RegistryLedger implements StrictLedger {
    * for each claim would make that worse. The watch has revealed most conflicts by now, and bisection finds the others.
    */
   async #commitParts(batch: readonly ClaimWrite[]): Promise<void> {
-    const isOvertaken = ({ slot, ifRevision }: ClaimWrite): boolean => (this.entryOf(slot)?.revision ?? 0) > ifRevision;
-    const open = batch.filter((write) => !isOvertaken(write));
-    this.#finish(batch.filter(isOvertaken), undefined);
+    const isSuperseded = ({ slot, ifRevision }: ClaimWrite): boolean =>
+      (this.entryOf(slot)?.revision ?? 0) > ifRevision;
+    const open = batch.filter((write) => !isSuperseded(write));
+    this.#finish(batch.filter(isSuperseded), undefined);
     const middle = open.length < batch.length ? 0 : Math.floor(open.length / 2);
     const parts = [open.slice(0, middle), open.slice(middle)].filter((part) => part.length > 0);
     await Promise.all(parts.map((part) => this.#commit(part)));
@@ -265,7 +266,7 @@ export class RegistryLedger implements StrictLedger {
   #finish(batch: readonly ClaimWrite[], revision: number | undefined): void {
     for (const { slot, claim, done } of batch) {
       const entry = revision === undefined ? undefined : { ...claim, revision };
-      if (entry !== undefined) this.#keep(this.#slotPath(slot), entry);
+      if (entry !== undefined) this.#cacheEntry(this.#slotPath(slot), entry);
       done(entry, this.#deps.clock.now());
     }
   }
@@ -282,7 +283,7 @@ export class RegistryLedger implements StrictLedger {
     const writes = batch.map(({ slot, claim }) => ({
       type: 'put' as const,
       path: this.#slotPath(slot),
-      value: claimToText(claim),
+      value: claimToJson(claim),
     }));
     let isRepeated = false;
     while (this.#mayWrite) {
@@ -307,7 +308,7 @@ export class RegistryLedger implements StrictLedger {
   async #findCommitted([first]: readonly ClaimWrite[]): Promise<number | undefined> {
     if (first === undefined) return undefined;
     const entry = await this.#deps.registry.get(this.#slotPath(first.slot));
-    return entry?.value === claimToText(first.claim) && entry.revision > first.ifRevision ? entry.revision : undefined;
+    return entry?.value === claimToJson(first.claim) && entry.revision > first.ifRevision ? entry.revision : undefined;
   }
 
   #report(error: unknown): void {

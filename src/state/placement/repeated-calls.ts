@@ -1,7 +1,7 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { RoleMachine } from './machine/role-machine.js';
-import { AnswersChange, answersKey, AnswerSweep } from './answer-memory.js';
+import { ResponsesChange, responsesKey, ResponseSweeper } from './answer-memory.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import type { SlotChanges } from './slot-changes.js';
 
@@ -10,14 +10,14 @@ import type { SlotChanges } from './slot-changes.js';
  * does not run again.
  */
 export class RepeatedCalls {
-  readonly sweeper: AnswerSweep;
+  readonly sweeper: ResponseSweeper;
   readonly #clock: Clock;
   readonly #machine: RoleMachine;
   readonly #changes: SlotChanges;
   readonly #running = new Map<string, JoinedCall>();
 
   constructor(machine: RoleMachine, changes: SlotChanges, clock: Clock) {
-    this.sweeper = new AnswerSweep(machine, clock);
+    this.sweeper = new ResponseSweeper(machine, clock);
     this.#clock = clock;
     this.#machine = machine;
     this.#changes = changes;
@@ -31,35 +31,38 @@ export class RepeatedCalls {
       running.callers.push(call);
       return undefined;
     }
-    const answer = this.#answers(slot, answersKey(call.key)).find(id);
-    if (answer === undefined) {
+    const response = this.#responses(slot, responsesKey(call.key)).find(id);
+    if (response === undefined) {
       const joined = new JoinedCall(call, () => this.#running.delete(name));
       this.#running.set(name, joined);
       return joined;
     }
     // The first run may not be confirmed yet. If the slot is lost before it is, the caller retries at the next owner.
-    this.#changes.whenConfirmed(slot, (copies) => {
-      if (copies === undefined) call.moved(undefined);
-      else call.respond(answer);
+    this.#changes.whenConfirmed(slot, (replicaCount) => {
+      if (replicaCount === undefined) call.moved(undefined);
+      else call.respond(response);
     });
     return undefined;
   }
 
   /** Stores the response of a call together with its change. */
-  storeResponse(slot: number, call: ArrivedCall, answer: Uint8Array): void {
+  storeResponse(slot: number, call: ArrivedCall, response: Uint8Array): void {
     const { id } = call;
     if (id === undefined) return;
-    const key = answersKey(call.key);
-    const answers = this.#answers(slot, key);
-    answers.add(id, answer, Math.max(0, call.deadlineAt - this.#clock.now()));
-    this.#changes.add(slot, key, answers, () => undefined);
+    const key = responsesKey(call.key);
+    const responses = this.#responses(slot, key);
+    responses.add(id, response, Math.max(0, call.deadlineAt - this.#clock.now()));
+    this.#changes.add(slot, key, responses, () => undefined);
     this.sweeper.written(slot, key);
   }
 
-  #answers(slot: number, key: string): AnswersChange {
+  #responses(slot: number, key: string): ResponsesChange {
     const pending = this.#changes.findPending(slot, key);
-    if (pending instanceof AnswersChange) return pending;
-    return new AnswersChange(this.#machine.context.slots[slot]?.contents.records.get(key)?.value, this.#clock.wallMs());
+    if (pending instanceof ResponsesChange) return pending;
+    return new ResponsesChange(
+      this.#machine.context.slots[slot]?.contents.records.get(key)?.value,
+      this.#clock.wallMs(),
+    );
   }
 }
 
@@ -103,8 +106,8 @@ class JoinedCall implements ArrivedCall {
     this.#first.entered?.();
   }
 
-  respond(answer: Uint8Array): void {
-    this.#end((call) => call.respond(answer));
+  respond(response: Uint8Array): void {
+    this.#end((call) => call.respond(response));
   }
 
   moved(owner: string | undefined): void {
@@ -115,8 +118,8 @@ class JoinedCall implements ArrivedCall {
     this.#end((call) => call.fail(error, ran));
   }
 
-  #end(tell: (call: ArrivedCall) => void): void {
+  #end(notify: (call: ArrivedCall) => void): void {
     this.#ended();
-    for (const call of this.callers) if (!call.isOver) tell(call);
+    for (const call of this.callers) if (!call.isOver) notify(call);
   }
 }

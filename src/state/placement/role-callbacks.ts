@@ -1,7 +1,7 @@
 import { sameBytes } from '../../base/bytes.js';
 import type { Logger } from '../../base/logger.js';
 import type { PlacementRole, RecordSide } from './api.js';
-import { mergeAnswers, ownKeyMark } from './answer-memory.js';
+import { mergeResponses, internalKeyPrefix } from './answer-memory.js';
 import { checkValue } from './slot-changes.js';
 
 /** Calls the callbacks of a module. An error in them is logged, and never reaches the state machine. */
@@ -34,7 +34,7 @@ export class RoleCallbacks {
   }
 
   merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
-    if (key.startsWith(ownKeyMark)) return mergeAnswers(sides);
+    if (key.startsWith(internalKeyPrefix)) return mergeResponses(sides);
     if (this.role.merge === undefined) return this.#keepFirst(sides);
     try {
       const value = this.role.merge(key, sides, this.#dropped);

@@ -6,10 +6,10 @@ import type { RoleContext } from './machine/role-context.js';
 /**
  * Raises and clears the health warnings of one role: keys that are unavailable, data at risk, and discarded changes.
  */
-export class RoleConcerns {
+export class RoleHealth {
   readonly #role: string;
   readonly #subject: string;
-  readonly #concerns: Pick<NodeHealth, 'raise'>;
+  readonly #health: Pick<NodeHealth, 'raise'>;
   #dropped = 0;
   #areStopped = false;
   #aloneSince: number | undefined;
@@ -18,16 +18,16 @@ export class RoleConcerns {
   #clearOneDisk: (() => void) | undefined;
   #clearVersions: (() => void) | undefined;
 
-  constructor(role: string, concerns: Pick<NodeHealth, 'raise'>) {
+  constructor(role: string, health: Pick<NodeHealth, 'raise'>) {
     this.#role = role;
     this.#subject = `keys of ${role}`;
-    this.#concerns = concerns;
+    this.#health = health;
   }
 
   /** Reports that a merge discarded one side of a record. */
   dropped(): void {
     this.#dropped += 1;
-    this.#concerns.raise({
+    this.#health.raise({
       kind: 'lost',
       subject: this.#subject,
       message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#dropped}.`,
@@ -45,7 +45,7 @@ export class RoleConcerns {
    * Reports that a strict slot continues without replicas that are declared lost, and that may have had more changes.
    */
   gaveUp(nodes: readonly string[]): void {
-    this.#concerns.raise({
+    this.#health.raise({
       kind: 'lost',
       subject: `last changes of ${this.#role}`,
       message: `Node ${nodes.join(' and ')} is declared lost. If the other replicas were restored, the changes since their backups are given up.`,
@@ -86,7 +86,7 @@ export class RoleConcerns {
 
   /** Reports that this node served keys while the role was strict on other nodes, which discard its changes. */
   overruled(): void {
-    this.#concerns.raise({
+    this.#health.raise({
       kind: 'lost',
       subject: this.#subject,
       message:
@@ -98,7 +98,7 @@ export class RoleConcerns {
   /** Raises or clears the warning that this node's disk fails to store anything. */
   setDiskFailing(isFailing: boolean): void {
     if (isFailing) {
-      this.#clearDisk ??= this.#concerns.raise({
+      this.#clearDisk ??= this.#health.raise({
         kind: 'at-risk',
         subject: this.#subject,
         message:
@@ -116,18 +116,18 @@ export class RoleConcerns {
    * Warns about nodes that define the role differently (`RoleView.mismatched`), and about claims that this release cannot
    * read (`RegistryLedger.unreadable`). Called regularly.
    */
-  checkVersions(misfits: readonly string[], [unreadable]: readonly string[]): void {
+  checkVersions(mismatched: readonly string[], [unreadable]: readonly string[]): void {
     const raise = (message: string, remedy: string): void => {
-      this.#clearVersions = this.#concerns.raise({
+      this.#clearVersions = this.#health.raise({
         kind: 'stopped',
         subject: `definition of ${this.#role}`,
         message,
         remedy,
       });
     };
-    if (misfits.length > 0) {
+    if (mismatched.length > 0) {
       raise(
-        `Node ${misfits.join(' and ')} defines other \`slots\` or \`strict\` than this node, so keys cannot move between them.`,
+        `Node ${mismatched.join(' and ')} defines other \`slots\` or \`strict\` than this node, so keys cannot move between them.`,
         'Stop the nodes with the wrong definition.',
       );
     } else if (unreadable !== undefined) {
@@ -149,7 +149,7 @@ export class RoleConcerns {
   /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
   #setOneDisk(hasOneDisk: boolean): void {
     if (hasOneDisk) {
-      this.#clearOneDisk ??= this.#concerns.raise({
+      this.#clearOneDisk ??= this.#health.raise({
         kind: 'at-risk',
         subject: this.#subject,
         message: 'No second node keeps a replica, so what this node confirms is lost with its disk.',
@@ -192,7 +192,7 @@ export class RoleConcerns {
   }
 
   #raiseStopped(message: string, remedy: string): void {
-    this.#clearStopped = this.#concerns.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
+    this.#clearStopped = this.#health.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
   }
 }
 

@@ -3,7 +3,7 @@ import type { RoleRow } from './placement-rows.js';
 import { RegistryLedger, type RegistryLedgerDeps } from './registry-ledger.js';
 import type { RoleView } from './role-view.js';
 
-export interface RoleModeParts {
+export interface RoleModeDeps {
   readonly view: RoleView;
   /** Whether the role's definition on this node requests strict mode. */
   readonly requestsStrict: () => boolean;
@@ -25,7 +25,7 @@ export class RoleMode {
    * ends strict mode.
    */
   isFirm: boolean;
-  readonly #parts: RoleModeParts;
+  readonly #deps: RoleModeDeps;
   /**
    * True if the registry has notified this node that the role is no longer strict. Other nodes may learn that later.
    */
@@ -36,16 +36,16 @@ export class RoleMode {
    */
   readonly #objectors = new Map<string, MonotonicMs>();
 
-  constructor(parts: RoleModeParts) {
-    this.#parts = parts;
-    this.isFirm = parts.wasStrict;
-    const isStrict = parts.wasStrict || this.#mustBeStrict || (parts.requestsStrict() && !this.#isOpposed);
+  constructor(deps: RoleModeDeps) {
+    this.#deps = deps;
+    this.isFirm = deps.wasStrict;
+    const isStrict = deps.wasStrict || this.#mustBeStrict || (deps.requestsStrict() && !this.#isOpposed);
     if (isStrict) this.#open();
   }
 
   /** True while another node is in the other mode. No slot gets a new owner then. */
   get isMixed(): boolean {
-    for (const { strict } of this.#parts.view.nodes.values()) if (strict !== (this.ledger !== undefined)) return true;
+    for (const { strict } of this.#deps.view.nodes.values()) if (strict !== (this.ledger !== undefined)) return true;
     return false;
   }
 
@@ -83,11 +83,11 @@ export class RoleMode {
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
   #noteObjectors(now: MonotonicMs): boolean {
-    const { view, requestsStrict } = this.#parts;
+    const { view, requestsStrict } = this.#deps;
     const isStrict = this.ledger !== undefined;
     let isAgreed = requestsStrict() !== isStrict;
     for (const [node, row] of view.nodes) {
-      if (wishOf(row) === isStrict) {
+      if (isStrictRequested(row) === isStrict) {
         this.#objectors.set(node, now);
         isAgreed = false;
       } else this.#objectors.delete(node);
@@ -97,18 +97,18 @@ export class RoleMode {
   }
 
   #open(): void {
-    const { view, ledgerDeps } = this.#parts;
+    const { view, ledgerDeps } = this.#deps;
     this.ledger = new RegistryLedger(view.name, !this.isFirm, ledgerDeps());
   }
 
   get #rows(): readonly RoleRow[] {
-    const { nodes, mismatched } = this.#parts.view;
+    const { nodes, mismatched } = this.#deps.view;
     return [...nodes.values(), ...mismatched.values()].filter((row) => row !== undefined);
   }
 
   /** True if another node neither is strict nor requests it. */
   get #isOpposed(): boolean {
-    return this.#rows.some((row) => !row.strict && !wishOf(row));
+    return this.#rows.some((row) => !row.strict && !isStrictRequested(row));
   }
 
   /**
@@ -118,12 +118,12 @@ export class RoleMode {
   get #mustBeStrict(): boolean {
     const rows = this.#rows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
-    if (this.#hasEnded && !this.#parts.requestsStrict() && !rows.some(wishOf)) return false;
+    if (this.#hasEnded && !this.#deps.requestsStrict() && !rows.some(isStrictRequested)) return false;
     return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
   }
 }
 
-function wishOf({ strict, stance }: RoleRow): boolean {
+function isStrictRequested({ strict, stance }: RoleRow): boolean {
   return stance?.wantsStrict ?? strict;
 }
 

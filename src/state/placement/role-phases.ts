@@ -105,7 +105,7 @@ export class RolePhases {
   members(phase: RolePhase): readonly string[] {
     const { nodes } = this.#view;
     for (const node of nodes.keys()) this.#members.add(node);
-    if (this.#members.size > nodes.size && phase === 'settled' && this.#isWhole) {
+    if (this.#members.size > nodes.size && phase === 'settled' && this.#mayForgetAbsent) {
       for (const node of this.#members) if (!nodes.has(node)) this.#members.delete(node);
     }
     if (this.#members.size === nodes.size) this.#context.missesMembers = false;
@@ -142,7 +142,7 @@ export class RolePhases {
   }
 
   /** True if the present nodes have replaced the absent ones, so that those can be forgotten. */
-  get #isWhole(): boolean {
+  get #mayForgetAbsent(): boolean {
     const { slots, missesMembers } = this.#context;
     // Nodes that did not return after a restart are not awaited a second time.
     return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
@@ -154,8 +154,8 @@ export class RolePhases {
     if (missing.length > 0 && !this.#areOthersSettled) {
       if (now - this.#joinedAt < context.limits.restoreMs) return;
       context.missesMembers = true;
-      const text = 'nodes that had records before the restart are missing: start them, and their records are merged';
-      this.#logger.warn(text, { role: this.#view.name, missing });
+      const message = 'nodes that had records before the restart are missing: start them, and their records are merged';
+      this.#logger.warn(message, { role: this.#view.name, missing });
     }
     // A cluster that has kept running has owners. Settled nodes do not prove that: they may just have stopped waiting
     // first.

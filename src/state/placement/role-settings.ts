@@ -9,14 +9,19 @@ import type { RoleView } from './role-view.js';
  */
 export function chooseSettings(
   definition: PlacementRole,
-  nodeCopies: ReplicationFactor | undefined,
+  nodeReplicas: ReplicationFactor | undefined,
   { nodes, strict = false }: Pick<RoleView, 'nodes' | 'strict'>,
 ): Pick<RoleSettings, 'copies' | 'lease' | 'confirmAlone' | 'needsTwoHosts'> {
-  const { copies: wanted = nodeCopies ?? 2, lease = true, stored = true } = definition;
-  const needsTwoHosts = nodeCopies !== undefined && stored && wanted > 1;
+  const { copies: requested = nodeReplicas ?? 2, lease = true, stored = true } = definition;
+  const needsTwoHosts = nodeReplicas !== undefined && stored && requested > 1;
   const { confirmAlone = !needsTwoHosts } = definition;
   // Use three replicas only if no node runs an earlier release, whose owners would dismiss the third replica at each
   // handover. A strict role needs at least two.
-  const isTwo = wanted === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
-  return { copies: isTwo ? 2 : wanted, lease: lease && !strict, confirmAlone: confirmAlone && !strict, needsTwoHosts };
+  const isTwo = requested === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
+  return {
+    copies: isTwo ? 2 : requested,
+    lease: lease && !strict,
+    confirmAlone: confirmAlone && !strict,
+    needsTwoHosts,
+  };
 }

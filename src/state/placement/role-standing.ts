@@ -15,7 +15,7 @@ export class RoleStanding {
   #size: number;
   /** The nodes that were leaving at the last update. When they are gone, they no longer count in `#size`. */
   #leaving: readonly string[] = [];
-  #withMostSince: MonotonicMs | undefined;
+  #inMajoritySince: MonotonicMs | undefined;
   #updatedAt: MonotonicMs | undefined;
   /** True if this node has ever known another node of the role. */
   #hasMet: boolean;
@@ -39,11 +39,11 @@ export class RoleStanding {
     const wasPaused = now - (this.#updatedAt ?? now) > pauseMs;
     this.#updatedAt = now;
     if (wasPaused && this.#standing === 'majority') this.#standing = 'unknown';
-    const isWithMost = seen > 1 && 2 * seen > this.#size && !wasPaused;
-    this.#withMostSince = isWithMost ? (this.#withMostSince ?? now) : undefined;
+    const isInMajority = seen > 1 && 2 * seen > this.#size && !wasPaused;
+    this.#inMajoritySince = isInMajority ? (this.#inMajoritySince ?? now) : undefined;
     if (!this.#hasMet && mayOwn) this.#standing = 'alone';
     else if (2 * seen < this.#size) this.#standing = 'minority';
-    else if (now - (this.#withMostSince ?? now) >= steadyMs) this.#standing = 'majority';
+    else if (now - (this.#inMajoritySince ?? now) >= steadyMs) this.#standing = 'majority';
     return this.#standing;
   }
 }

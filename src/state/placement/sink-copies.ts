@@ -5,7 +5,7 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SinkDirectory, SinkRole } from '../sinks/api.js';
 import type { PlacedRole } from './api.js';
 
-export interface SinkCopiesDeps {
+export interface SinkReplicasDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -23,7 +23,7 @@ export interface SinkCopiesDeps {
 
 /** A rule that runs on this many nodes needs no outside replicas: it still has two disks when one node fails. */
 const enoughNodes = 3;
-const lookMs = 100;
+const checkIntervalMs = 100;
 /** How long a deleted sink may still be listed. */
 const unlistMs = 5000;
 
@@ -32,10 +32,10 @@ const unlistMs = 5000;
  * disks. The replicas stay when such a rule is no longer listed, because its only node may have been declared lost.
  * They are erased when the rule is deleted.
  */
-export class SinkCopies {
-  readonly #deps: SinkCopiesDeps;
+export class SinkReplicas {
+  readonly #deps: SinkReplicasDeps;
   /** The names of the roles that this node replicates, by the id of their sink. */
-  readonly #kept = new Map<string, readonly string[]>();
+  readonly #replicatedRoles = new Map<string, readonly string[]>();
   /** Deleted sinks that are still listed, with the time after which they count as new ones. */
   readonly #deleted = new Map<string, number>();
   /** Sinks with a role that this node could not join yet. */
@@ -43,19 +43,19 @@ export class SinkCopies {
   /** The definition with which each role was last joined. */
   readonly #joined = new Map<string, SinkRole>();
   readonly #unlisten: Unlisten;
-  #cancelLook: CancelTimer | undefined;
+  #cancelCheck: CancelTimer | undefined;
   /** True if the next check must cover all listed sinks, and not only those in `#due`. */
   #isChanged = true;
 
-  constructor(deps: SinkCopiesDeps) {
+  constructor(deps: SinkReplicasDeps) {
     this.#deps = deps;
     this.#unlisten = deps.sinks.listen((id) => this.#changed(id));
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
   stop(): void {
     this.#unlisten();
-    this.#cancelLook?.();
+    this.#cancelCheck?.();
   }
 
   /**
@@ -65,7 +65,7 @@ export class SinkCopies {
   #changed(deletedId: string | undefined): void {
     const { sinks, clock } = this.#deps;
     this.#isChanged = true;
-    this.#lookLater();
+    this.#scheduleCheck();
     if (deletedId !== undefined) {
       this.#deleted.set(deletedId, clock.now() + unlistMs);
       this.#drop(deletedId, []);
@@ -73,18 +73,18 @@ export class SinkCopies {
     for (const id of this.#deleted.keys()) if (!sinks.listed.has(id)) this.#deleted.delete(id);
   }
 
-  #lookLater(): void {
-    this.#cancelLook ??= atGrid(this.#deps.clock, lookMs, () => this.#look());
+  #scheduleCheck(): void {
+    this.#cancelCheck ??= atGrid(this.#deps.clock, checkIntervalMs, () => this.#check());
   }
 
-  #look(): void {
-    this.#cancelLook = undefined;
+  #check(): void {
+    this.#cancelCheck = undefined;
     const ids = [...(this.#isChanged ? this.#deps.sinks.listed.keys() : this.#due)];
     for (const [id, untilMs] of this.#deleted) if (this.#deps.clock.now() > untilMs) this.#deleted.delete(id);
     this.#isChanged = this.#deleted.size > 0;
     this.#due.clear();
     for (const id of ids) if (!this.#deleted.has(id)) this.#follow(id);
-    if (this.#isChanged || this.#due.size > 0) this.#lookLater();
+    if (this.#isChanged || this.#due.size > 0) this.#scheduleCheck();
   }
 
   #follow(id: string): void {
@@ -97,8 +97,8 @@ export class SinkCopies {
     const nodes = sinks.nodesOf(id);
     if (nodes.includes(self)) return;
     // A node that has been a replica stays one, because it may be the only one that is left.
-    if (nodes.length >= enoughNodes && !this.#kept.has(id) && !names.some(isStored)) return;
-    this.#kept.set(id, names);
+    if (nodes.length >= enoughNodes && !this.#replicatedRoles.has(id) && !names.some(isStored)) return;
+    this.#replicatedRoles.set(id, names);
     for (const role of roles) this.#join(id, role);
   }
 
@@ -119,7 +119,7 @@ export class SinkCopies {
 
   #drop(id: string, staying: readonly string[]): void {
     const { placement, logger } = this.#deps;
-    for (const role of this.#kept.get(id) ?? []) {
+    for (const role of this.#replicatedRoles.get(id) ?? []) {
       if (staying.includes(role)) continue;
       this.#joined.delete(role);
       placement
@@ -127,6 +127,6 @@ export class SinkCopies {
         ?.erase()
         .catch((error: unknown) => logger.warn('the replica of a rule that is gone was not deleted', { role, error }));
     }
-    if (staying.length === 0) this.#kept.delete(id);
+    if (staying.length === 0) this.#replicatedRoles.delete(id);
   }
 }

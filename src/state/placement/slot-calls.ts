@@ -9,7 +9,7 @@ import type { ArrivedCall } from './arrived-call.js';
 import { RepeatedCalls } from './repeated-calls.js';
 import type { SlotChanges } from './slot-changes.js';
 
-export interface SlotCallsParts {
+export interface SlotCallsDeps {
   readonly role: () => PlacementRole;
   readonly machine: RoleMachine;
   readonly changes: SlotChanges;
@@ -31,7 +31,7 @@ export interface SlotCallsParts {
  * - The result of a call is applied only in the term in which the call started.
  */
 export class SlotCalls {
-  readonly #parts: SlotCallsParts;
+  readonly #deps: SlotCallsDeps;
   /** The number of asynchronous handler calls in progress, by slot. */
   readonly #running: Uint32Array;
   /** The calls that are held back, by slot, in the order of their arrival. */
@@ -52,18 +52,18 @@ export class SlotCalls {
    */
   readonly #releasedBytes: TurnBudget;
 
-  constructor(parts: SlotCallsParts) {
-    this.#parts = parts;
-    this.#releasedBytes = new TurnBudget(parts.clock, releasedBytesPerTurn, { onRenew: this.#checkPostponed });
-    this.#repeated = new RepeatedCalls(parts.machine, parts.changes, parts.clock);
-    this.#running = new Uint32Array(parts.machine.context.slots.length);
+  constructor(deps: SlotCallsDeps) {
+    this.#deps = deps;
+    this.#releasedBytes = new TurnBudget(deps.clock, releasedBytesPerTurn, { onRenew: this.#checkPostponed });
+    this.#repeated = new RepeatedCalls(deps.machine, deps.changes, deps.clock);
+    this.#running = new Uint32Array(deps.machine.context.slots.length);
   }
 
-  serve(slot: number, call: ArrivedCall, now: MonotonicMs = call.arrivedAt ?? this.#parts.clock.now()): void {
-    const state = this.#parts.machine.context.slots[slot];
+  serve(slot: number, call: ArrivedCall, now: MonotonicMs = call.arrivedAt ?? this.#deps.clock.now()): void {
+    const state = this.#deps.machine.context.slots[slot];
     if (state === undefined) return;
-    const mayRun = !this.#draining.has(slot) && this.#parts.machine.isServing(slot, now);
-    if (!mayRun && this.#isComing(state)) {
+    const mayRun = !this.#draining.has(slot) && this.#deps.machine.isServing(slot, now);
+    if (!mayRun && this.#willOwn(state)) {
       this.#hold(state, call);
       return;
     }
@@ -71,20 +71,20 @@ export class SlotCalls {
     if (this.#held.size > 0) this.check(slot);
     if (mayRun && this.#held.has(slot)) this.#holdBehind(state, call);
     else if (mayRun) this.#run(state, call, now);
-    else call.moved(this.#parts.machine.findOwner(slot));
+    else call.moved(this.#deps.machine.findOwner(slot));
   }
 
   /** Runs, redirects or keeps holding the calls that are held back for a slot. */
   check(slot: number): void {
     const held = this.#held.get(slot);
     if (held === undefined) return;
-    const { machine, clock } = this.#parts;
+    const { machine, clock } = this.#deps;
     this.#held.delete(slot);
     for (const [index, call] of held.entries()) {
       if (call.isOver) continue;
       const now = clock.now();
       const mayRun = !this.#draining.has(slot) && machine.isServing(slot, now);
-      if (mayRun && !this.#takeTurn(call)) return this.#postpone(slot, held, index);
+      if (mayRun && !this.#takeBudget(call)) return this.#postpone(slot, held, index);
       this.serve(slot, call, now);
     }
   }
@@ -97,7 +97,7 @@ export class SlotCalls {
    * True if a held call fits into this turn's budget. All slots of a role can start serving in one turn, with calls
    * that have accumulated for a long time.
    */
-  #takeTurn({ body }: ArrivedCall): boolean {
+  #takeBudget({ body }: ArrivedCall): boolean {
     return body.length < largeCallBytes || this.#releasedBytes.take(body.length);
   }
 
@@ -126,7 +126,7 @@ export class SlotCalls {
 
   /** Rechecks all held calls, unblocks slow drains and deletes expired responses. Called regularly. */
   checkAll(): void {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     this.#repeated.sweeper.tick(now);
     this.#unblockDrains(now);
     // Iterate over a copy, because calls that must wait longer are added again.
@@ -143,9 +143,9 @@ export class SlotCalls {
 
   /** Holds new calls back, and notifies the state machine when no call is running any more. */
   drain(slot: number): void {
-    this.#draining.set(slot, { since: this.#parts.clock.now(), patienceMs: drainPatienceMs });
+    this.#draining.set(slot, { since: this.#deps.clock.now(), patienceMs: drainPatienceMs });
     // Defer the check, because the state machine must not be reentered.
-    this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
+    this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
   isRunning(slot: number): boolean {
@@ -159,7 +159,7 @@ export class SlotCalls {
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;
     this.#heldInModule.set(slot, resume);
-    this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
+    this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
     return true;
   }
 
@@ -169,8 +169,8 @@ export class SlotCalls {
     this.#repeated.sweeper.loaded(slot);
     const resume = this.#heldInModule.get(slot);
     this.#heldInModule.delete(slot);
-    if (resume !== undefined) this.#parts.clock.afterTurn(() => this.#resumeModule(slot, resume));
-    if (this.#held.has(slot)) this.#parts.clock.afterTurn(() => this.check(slot));
+    if (resume !== undefined) this.#deps.clock.afterTurn(() => this.#resumeModule(slot, resume));
+    if (this.#held.has(slot)) this.#deps.clock.afterTurn(() => this.check(slot));
   }
 
   /**
@@ -178,7 +178,7 @@ export class SlotCalls {
    * must then be redirected too, or they would run first if the slot returned.
    */
   #resumeModule(slot: number, resume: () => void): void {
-    const { machine } = this.#parts;
+    const { machine } = this.#deps;
     resume();
     if (machine.context.slots[slot]?.ownership !== undefined) return;
     const held = this.#held.get(slot) ?? [];
@@ -187,8 +187,8 @@ export class SlotCalls {
   }
 
   /** True if this node owns the slot, or will own it soon. */
-  #isComing({ index, ownership, takeover, isOffered }: SlotState): boolean {
-    const { directory, ranking, self } = this.#parts.machine.context;
+  #willOwn({ index, ownership, takeover, isOffered }: SlotState): boolean {
+    const { directory, ranking, self } = this.#deps.machine.context;
     if (ownership !== undefined || takeover !== undefined || isOffered) return true;
     return directory.ownerOf(index) === undefined && ranking.orderOf(index)[0]?.name === self;
   }
@@ -196,7 +196,7 @@ export class SlotCalls {
   #hold(state: SlotState, call: ArrivedCall): void {
     const held = this.#held.get(state.index);
     if (held === undefined) {
-      this.#parts.machine.prioritize(state);
+      this.#deps.machine.prioritize(state);
       this.#held.set(state.index, [call]);
       return;
     }
@@ -212,7 +212,7 @@ export class SlotCalls {
    * each time.
    */
   #unblockDrains(now: MonotonicMs): void {
-    const { machine } = this.#parts;
+    const { machine } = this.#deps;
     for (const [slot, drain] of this.#draining) {
       const state = machine.context.slots[slot];
       const isSlow = this.#isRunning(slot) && now - drain.since > drain.patienceMs;
@@ -232,13 +232,13 @@ export class SlotCalls {
     call.entered?.();
     let result: CallResult | Promise<CallResult>;
     try {
-      result = this.#parts.role().handle({ key, slot, body, from, remainingMs: Math.max(0, call.deadlineAt - now) });
+      result = this.#deps.role().handle({ key, slot, body, from, remainingMs: Math.max(0, call.deadlineAt - now) });
     } catch (error) {
       this.#fail(slot, call, error);
       return;
     }
     if (isThenable(result)) this.#await(state, call, result);
-    else if (isRead(result) && this.#parts.changes.isConfirmed(slot)) call.respond(result.answer);
+    else if (isRead(result) && this.#deps.changes.isConfirmed(slot)) call.respond(result.answer);
     else this.#confirm(slot, call, result);
   }
 
@@ -262,18 +262,18 @@ export class SlotCalls {
    * response.
    */
   #fail(slot: number, call: ArrivedCall, error: unknown): void {
-    const fault = ClusterError.from(error, 'remote');
-    const done = (copies: number | undefined): void =>
-      call.fail(copies === undefined ? lostError(call.key) : fault, true);
-    if (fault.ran === false) call.fail(fault, false);
-    else this.#parts.changes.whenConfirmed(slot, done);
+    const cause = ClusterError.from(error, 'remote');
+    const done = (replicaCount: number | undefined): void =>
+      call.fail(replicaCount === undefined ? lostError(call.key) : cause, true);
+    if (cause.ran === false) call.fail(cause, false);
+    else this.#deps.changes.whenConfirmed(slot, done);
   }
 
   #confirm(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
-    const { changes } = this.#parts;
-    const done = (copies: number | undefined, fault?: unknown): void => {
-      if (copies === undefined) {
-        call.fail(fault === undefined ? lostError(call.key) : ClusterError.from(fault, 'remote'), true);
+    const { changes } = this.#deps;
+    const done = (replicaCount: number | undefined, cause?: unknown): void => {
+      if (replicaCount === undefined) {
+        call.fail(cause === undefined ? lostError(call.key) : ClusterError.from(cause, 'remote'), true);
         return;
       }
       call.respond(answer);
@@ -287,14 +287,14 @@ export class SlotCalls {
 
   /** Writes the changes of a slot that the module and this node still have only in memory. */
   flush(slot: number): void {
-    this.#parts.role().flush?.(slot);
-    this.#parts.changes.flush(slot);
+    this.#deps.role().flush?.(slot);
+    this.#deps.changes.flush(slot);
   }
 
   #ended(slot: number): void {
     const count = (this.#running[slot] ?? 1) - 1;
     this.#running[slot] = count;
-    if (count === 0 && this.#draining.has(slot)) this.#parts.clock.afterTurn(() => this.#checkDrained(slot));
+    if (count === 0 && this.#draining.has(slot)) this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
   #isRunning(slot: number): boolean {
@@ -304,7 +304,7 @@ export class SlotCalls {
   #checkDrained(slot: number): void {
     if (!this.#draining.has(slot) || this.#isRunning(slot)) return;
     this.flush(slot);
-    this.#parts.machine.drained(slot, this.#parts.clock.now());
+    this.#deps.machine.drained(slot, this.#deps.clock.now());
   }
 }
 

@@ -10,12 +10,12 @@ import { checkKey } from './check-role.js';
  * Called with the number of replicas when changes are confirmed, or with `undefined` if the slot was lost first. If a
  * change was rejected and nothing changed, the second argument is the error.
  */
-export type Confirmed = (copies: number | undefined, fault?: unknown) => void;
+export type ConfirmCallback = (replicaCount: number | undefined, error?: unknown) => void;
 
 interface PendingRecord {
   readonly key: string;
   change: RecordChange;
-  readonly waiting: Confirmed[];
+  readonly waiting: ConfirmCallback[];
 }
 
 /** The changes of one slot in this turn. Most slots have only one, so `index` is built only for more. */
@@ -23,7 +23,7 @@ interface PendingSlot {
   readonly records: PendingRecord[];
   index: Map<string, PendingRecord> | undefined;
   /** Callbacks of responses that reveal these records, and so wait for their confirmation. */
-  readers: Confirmed[] | undefined;
+  readers: ConfirmCallback[] | undefined;
 }
 
 /**
@@ -45,7 +45,7 @@ export class SlotChanges {
     this.#pending = machine.context.slots.map(() => undefined);
   }
 
-  add(slot: number, key: string, change: RecordChange, done: Confirmed): void {
+  add(slot: number, key: string, change: RecordChange, done: ConfirmCallback): void {
     if (this.#unconfirmed.size > 0) this.#unconfirmed.get(slot)?.delete(key);
     const pending = this.#pending[slot];
     if (pending === undefined) {
@@ -84,7 +84,7 @@ export class SlotChanges {
   }
 
   /** Calls `done` when everything that can be read of the slot now is confirmed. */
-  whenConfirmed(slot: number, done: Confirmed): void {
+  whenConfirmed(slot: number, done: ConfirmCallback): void {
     const pending = this.#pending[slot];
     if (pending !== undefined) (pending.readers ??= []).push(done);
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
@@ -119,7 +119,7 @@ export class SlotChanges {
         for (const done of waiting.splice(0)) done(undefined, error);
       }
     }
-    const done = (copies?: number): void => answer(pending, copies);
+    const done = (replicaCount?: number): void => notifyWaiting(pending, replicaCount);
     if (changes.length > 0) this.#machine.write(slot, changes, done, now ?? this.#clock.now());
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
   }
@@ -129,7 +129,7 @@ export class SlotChanges {
     const pending = this.#pending[slot];
     this.#pending[slot] = undefined;
     this.#unconfirmed.delete(slot);
-    if (pending !== undefined) answer(pending, undefined);
+    if (pending !== undefined) notifyWaiting(pending, undefined);
   }
 
   #applyAll(): void {
@@ -150,9 +150,9 @@ function findRecord({ records, index }: PendingSlot, key: string): PendingRecord
   return records[0]?.key === key ? records[0] : index?.get(key);
 }
 
-function answer({ records, readers }: PendingSlot, copies: number | undefined): void {
-  for (const { waiting } of records) for (const done of waiting) done(copies);
-  if (readers !== undefined) for (const done of readers) done(copies);
+function notifyWaiting({ records, readers }: PendingSlot, replicaCount: number | undefined): void {
+  for (const { waiting } of records) for (const done of waiting) done(replicaCount);
+  if (readers !== undefined) for (const done of readers) done(replicaCount);
 }
 
 /** Throws `invalid-value` for an invalid key, and `too-large` if the changes do not fit into one write. */

@@ -1,4 +1,4 @@
-import { ownKeyMark } from './answer-memory.js';
+import { internalKeyPrefix } from './answer-memory.js';
 import type { RecordTest, RoleInfo } from './api.js';
 import { isComplete } from './machine/confirmations.js';
 import type { RoleContext } from './machine/role-context.js';
@@ -28,7 +28,7 @@ export function countRecords({ slots }: RoleContext): number {
   let records = 0;
   for (const { ownership, contents } of slots) {
     if (ownership === undefined) continue;
-    for (const key of contents.records.keys()) if (!key.startsWith(ownKeyMark)) records += 1;
+    for (const key of contents.records.keys()) if (!key.startsWith(internalKeyPrefix)) records += 1;
   }
   return records;
 }
@@ -39,6 +39,6 @@ export function* recordsOf(
   test?: RecordTest,
 ): Iterable<readonly [key: string, value: Uint8Array]> {
   for (const [key, record] of contents.records) {
-    if (!key.startsWith(ownKeyMark) && test?.(key, record) !== false) yield [key, record.value];
+    if (!key.startsWith(internalKeyPrefix) && test?.(key, record) !== false) yield [key, record.value];
   }
 }

@@ -9,11 +9,11 @@ import { registry } from '../registry/feature.js';
 import { nodeSinksOf } from '../sinks/api/durable-publisher-of.js';
 import { degradedNodesOf } from './api/degraded-nodes.js';
 import { hasStoredRole } from './api/stored-roles.js';
-import { SinkCopies } from './sink-copies.js';
-import { folderContract, type SlotEnd } from './folder-contract.js';
+import { SinkReplicas } from './sink-copies.js';
+import { dataDirectoryContract, type SlotEnd } from './folder-contract.js';
 import { readSlotEnds } from './stored/read-slot-ends.js';
 import { placementMetrics } from './placement-metrics.js';
-import { sparedRecordsOf } from './api/spared-records.js';
+import { retainedRecordsOf } from './api/spared-records.js';
 
 /** The options of the node that placement reads. */
 export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;
@@ -33,15 +33,15 @@ export interface RunningPlacement {
   close(): void;
 }
 
-const folderAnswerMs = 2000;
+const endsTimeoutMs = 2000;
 
 /** Starts placement, which lets a node own keys and call their owners. */
 export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
   const { environment, startup } = host;
   const { links, membership, rpc, placementTable: table } = host.clusterParts;
   const state = host.storage?.state;
-  const spared = sparedRecordsOf(host);
-  const client = rpc.client(folderContract);
+  const retained = retainedRecordsOf(host);
+  const client = rpc.client(dataDirectoryContract);
   const { clock, logger } = environment;
   const { exposeStacks, transferBytesPerSecond } = host.options;
   const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
@@ -52,32 +52,32 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     copies: replicationFactorOf(host),
     zoneOf: host.clusterParts.zoneOf,
     state,
-    spared,
+    spared: retained,
     dataDirectories: {
       members: () => findStoringMembers({ membership, links }),
-      ends: (node, role) => client.ends({ role }, { node, timeoutMs: folderAnswerMs }),
+      ends: (node, role) => client.ends({ role }, { node, timeoutMs: endsTimeoutMs }),
     },
     registry: () => host.api(registry),
   });
   const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
-  const sinkCopies =
+  const sinkReplicas =
     replicationFactorOf(host) === undefined
       ? undefined
-      : new SinkCopies({ self: host.name, clock, logger, sinks: nodeSinksOf(host), placement, isStored });
+      : new SinkReplicas({ self: host.name, clock, logger, sinks: nodeSinksOf(host), placement, isStored });
   const stop = (): Promise<void> => {
-    sinkCopies?.stop();
+    sinkReplicas?.stop();
     return placement.stop();
   };
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
   const close = (): void => {
-    sinkCopies?.stop();
+    sinkReplicas?.stop();
     placement.close();
     metrics.stop();
   };
   const readEnds = (role: string): readonly SlotEnd[] =>
-    state === undefined || spared?.isHidden(role) === true ? [] : readSlotEnds(state, role);
-  const eraseCopies = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
-  return { placement, readEnds, eraseReplicas: eraseCopies, close, stop };
+    state === undefined || retained?.isHidden(role) === true ? [] : readSlotEnds(state, role);
+  const eraseReplicas = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
+  return { placement, readEnds, eraseReplicas, close, stop };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

@@ -124,8 +124,8 @@ export interface DirectoryEvent {
 /** An entry of this node in the directory. */
 export interface DirectoryHandle {
   readonly id: string;
-  /** Replaces the entry's metadata (`facts`). */
-  update(facts: DirectoryFacts): Promise<void>;
+  /** Replaces the entry's metadata (`metadata`). */
+  update(metadata: DirectoryFacts): Promise<void>;
   leave(): Promise<void>;
 }
 
@@ -160,7 +160,7 @@ export interface Registry {
   /** Emits the current leader, and then each change; `undefined` if there is no candidate. */
   leader$(name: string): Observable<Leader | undefined>;
   /** Lists this node in the directory until it leaves, stops or dies. */
-  register(service: string, facts?: DirectoryFacts): Promise<DirectoryHandle>;
+  register(service: string, metadata?: DirectoryFacts): Promise<DirectoryHandle>;
   instances(service: string): Promise<readonly DirectoryEntry[]>;
   /** Emits an `add` for each current instance, and then each change. */
   instances$(service: string): Observable<DirectoryEvent>;

@@ -16,11 +16,11 @@ export async function awaitFirstSession(
   registry: Registry,
   { onUnreachable, timeoutMs, backend }: ResolvedRegistryOptions,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-  stopAsked: CancelToken,
+  stopRequested: CancelToken,
 ): Promise<void> {
   const warn = (error: unknown): void => {
     const effect = onUnreachable === 'wait' ? 'waits for it' : 'runs without it until it answers';
-    if (!stopAsked.cancelled) {
+    if (!stopRequested.cancelled) {
       logger.warn(`the registry cannot be used, so this node ${effect}`, { why: errorText(error) });
     }
   };
@@ -36,6 +36,6 @@ export async function awaitFirstSession(
       throw new ClusterError('unavailable', `the registry cannot be used: ${withoutCode(errorText(cause))}`, { cause });
     }
   };
-  const plan = { budget: 'registry', pause: retryMs, isWanted: () => !stopAsked.cancelled, onRetry };
+  const plan = { budget: 'registry', pause: retryMs, isWanted: () => !stopRequested.cancelled, onRetry };
   await retryWhile(clock, plan, () => registry.session());
 }

@@ -11,7 +11,7 @@ import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { Registry, RegistryState } from './api.js';
-import type { LentLocks } from './client/lent-locks.js';
+import type { UserLocks } from './client/lent-locks.js';
 import type { VoterStatus } from './machine/answers.js';
 import type { ResolvedRegistryOptions } from './options.js';
 
@@ -32,7 +32,7 @@ export interface Voters {
 /** The registry of a running node. */
 export interface RunningRegistry {
   readonly registry: Registry;
-  readonly lent: LentLocks;
+  readonly lent: UserLocks;
   /** Accepts the channels of voters and clients; `undefined` with an external back end. */
   readonly accept: StreamAcceptor | undefined;
   /** The addresses of all voters if this node is one; otherwise empty. */

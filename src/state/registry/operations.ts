@@ -19,7 +19,7 @@ const key = {
   path: required('the key'),
   ifRevision: optional('the revision that the key must have; 0 if it must not exist', nonNegativeInteger),
 };
-const ticket = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
+const lockHandle = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
 /**
  * The registry's operations on the console's HTTP API. The commands in `commands/` bypass the node, and talk to the
@@ -95,7 +95,7 @@ export const operations = [
   defineOperation({
     right: change.right,
     summary: 'renew a place in the queue of a lock; the response has a token if it holds the lock',
-    input: ticket,
+    input: lockHandle,
     http: 'POST /api/registry/lock/renew',
     audit: false,
     answer: async (input, { api, caller }) => (await api(registry).load()).lent.renew(caller.name, input),
@@ -103,7 +103,7 @@ export const operations = [
   defineOperation({
     right: change.right,
     summary: 'release a lock, or a place in its queue',
-    input: ticket,
+    input: lockHandle,
     http: 'POST /api/registry/unlock',
     audit: ['name'],
     answer: async (input, { api, caller }) => (await api(registry).load()).lent.leave(caller.name, input),

@@ -3,7 +3,7 @@ import { bytesToText, textToBytes } from '../../base/text.js';
 import { votersMax } from './machine/raft/raft-entry.js';
 import type { VoterStatus } from './machine/answers.js';
 import type { AddressOwners } from './embedded/address-owners.js';
-import { askVoters } from './embedded/ask-status.js';
+import { fetchVoterStatuses } from './embedded/ask-status.js';
 import { EmbeddedBackend } from './embedded/embedded-backend.js';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.js';
 import { RegistryServer } from './embedded/registry-server.js';
@@ -76,7 +76,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   return {
     connect,
     admin: {
-      voters: () => askVoters({ clock, dial: server.dial }, voters()),
+      voters: () => fetchVoterStatuses({ clock, dial: server.dial }, voters()),
       changeVoters: async (change, address) => {
         // Use a long timeout, because a new voter first replicates the whole log.
         const backend = connect({ timeoutMs: 25_000 });
@@ -180,8 +180,8 @@ class VoterRows {
       this.#group === '' || this.#hasWarned ? undefined : this.#rows().find(({ group }) => group !== this.#group);
     if (other === undefined) return;
     this.#hasWarned = true;
-    const text = 'this cluster has two registries, whose locks do not exclude each other: stop the voters of one';
-    this.#logger.error(text, { otherVoters: bytesToText(other.row) });
+    const message = 'this cluster has two registries, whose locks do not exclude each other: stop the voters of one';
+    this.#logger.error(message, { otherVoters: bytesToText(other.row) });
   }
 }
 

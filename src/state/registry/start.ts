@@ -3,8 +3,8 @@ import { must } from '../../base/assert.js';
 import { errorText, withoutCode } from '../../base/errors.js';
 import { type Concern, healthOf } from '../../host/concerns.js';
 import { RegistryClient } from './client/registry-client.js';
-import type { OwnFacts } from './client/service-directory.js';
-import { repeat } from './client/waiting.js';
+import type { NodeMetadata } from './client/service-directory.js';
+import { retryUntilAborted } from './client/waiting.js';
 import type { Registry, RegistryState } from './api.js';
 import type { RegistryHostOptions, RunningRegistry } from './node-registry.js';
 import { startEmbedded } from './start-embedded.js';
@@ -33,9 +33,9 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
   const embedded = backend === undefined ? await startEmbedded(host) : undefined;
   const provider = must(backend ?? embedded, 'a back end');
   const context = { nodeName: options.name, clock, logger, timeoutMs };
-  const describe = (): OwnFacts => describeNode(host);
-  let clearConcern: (() => void) | undefined;
-  const onNoSession = (error: Error): void => void (clearConcern = raiseOutage(host, error));
+  const describe = (): NodeMetadata => describeNode(host);
+  let clearWarning: (() => void) | undefined;
+  const onNoSession = (error: Error): void => void (clearWarning = raiseOutage(host, error));
   const registry = new RegistryClient(await provider.connect(context), {
     ...context,
     sessionMs,
@@ -46,10 +46,10 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     onNoSession: backend && onNoSession,
   });
   registry.state$.subscribe((state) => {
-    if (state === 'connected' || state === 'reconnected') clearConcern?.();
+    if (state === 'connected' || state === 'reconnected') clearWarning?.();
     reportState(host, state);
   });
-  healthOf(host).addCheck(() => findConcerns(registry.state, embedded?.findWarnings() ?? []), 'registry');
+  healthOf(host).addCheck(() => findWarnings(registry.state, embedded?.findWarnings() ?? []), 'registry');
   if (register !== undefined) registerNode(host, registry, register);
   const stop = async (): Promise<void> => {
     try {
@@ -65,12 +65,12 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
   return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, prepareStop, stop };
 }
 
-function findConcerns(state: RegistryState, ofVoters: readonly Concern[]): readonly Concern[] {
-  if (state === 'lost') return [...ofVoters, lostSession];
+function findWarnings(state: RegistryState, voterWarnings: readonly Concern[]): readonly Concern[] {
+  if (state === 'lost') return [...voterWarnings, lostSession];
   const hasMajority = state === 'connected' || state === 'reconnected';
   // With a session, drop the `stopped` warnings: a voter that was removed while it was down gets no response from the
   // others, although they work.
-  return hasMajority ? ofVoters.filter(({ kind }) => kind !== 'stopped') : ofVoters;
+  return hasMajority ? voterWarnings.filter(({ kind }) => kind !== 'stopped') : voterWarnings;
 }
 
 function raiseOutage(host: RegistryHost, error: Error): () => void {
@@ -83,7 +83,7 @@ function raiseOutage(host: RegistryHost, error: Error): () => void {
   });
 }
 
-function describeNode({ clusterParts, options, environment }: RegistryHost): OwnFacts {
+function describeNode({ clusterParts, options, environment }: RegistryHost): NodeMetadata {
   const { host, port } = must(findAddress(clusterParts.address), 'the address of the node');
   return { node: options.name, host, port, ...(environment.processFacts ?? readProcessInfo(host)) };
 }
@@ -116,9 +116,12 @@ function registerNode(
   registry.state$.subscribe({
     next: (state) => {
       if (state !== 'connected') return;
-      repeat(clock, stopped.signal, () => registry.register(service, options.tags)).catch((error: unknown) => {
-        if (!stopped.signal.aborted) logger.error('this node could not be listed in the directory', { service, error });
-      });
+      retryUntilAborted(clock, stopped.signal, () => registry.register(service, options.tags)).catch(
+        (error: unknown) => {
+          if (!stopped.signal.aborted)
+            logger.error('this node could not be listed in the directory', { service, error });
+        },
+      );
     },
     complete: () => stopped.abort(),
   });

@@ -18,14 +18,14 @@ const login = {
     prepare: orEmpty,
   }),
   /** TLS options. @defaultValue determined by the URL */
-  tls: having(clientTls, { prepare: withPemTexts }),
+  tls: having(clientTls, { prepare: withPemStrings }),
 };
 
 /**
  * Converts PEM values to strings. Programs pass what `node:tls` takes: bytes, a list of authorities, or an empty string
  * for none.
  */
-function withPemTexts(tls: unknown): unknown {
+function withPemStrings(tls: unknown): unknown {
   if (!isRecord(tls)) return tls;
   const changed = pemFields.flatMap((name): [string, string | undefined][] => {
     const given = tls[name];

@@ -41,8 +41,8 @@ export class AccountHashes {
     for (const resource of changed.filter(({ id }) => kindOf(id) === 'account')) {
       const [hash, old] = [await this.#read(resource), known.get(resource.id)];
       if (!isCostlyHash(hash) || (old !== undefined && hash === (await this.#read(old)))) continue;
-      const text = `the hash in ${resource.id} takes longer to check than a tenant's may: give the password itself`;
-      throw new ClusterError('invalid-options', text);
+      const message = `the hash in ${resource.id} takes longer to check than a tenant's may: give the password itself`;
+      throw new ClusterError('invalid-options', message);
     }
   }
 

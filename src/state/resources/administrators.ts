@@ -13,8 +13,8 @@ import { openInSlices } from './api/open-document.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.js';
 
 const { manage, roles, prefix } = accountFields.shape;
-const rightFields = fields({ manage, roles, prefix });
-type Rights = Resolved<typeof rightFields>;
+const permissionFields = fields({ manage, roles, prefix });
+type Permissions = Resolved<typeof permissionFields>;
 
 /**
  * Prevents a change from locking out all administrators: the accounts that can use a console and manage resources, and
@@ -23,14 +23,14 @@ type Rights = Resolved<typeof rightFields>;
 export class Administrators {
   readonly #clock: Clock;
   readonly #pause: () => Promise<void>;
-  readonly #hasFixed: boolean;
-  readonly #rights = new WeakMap<StoredResource, Rights>();
+  readonly #hasFixedAdministrator: boolean;
+  readonly #permissions = new WeakMap<StoredResource, Permissions>();
 
   /** `fixed` holds the accounts from the node's options. */
   constructor(clock: Clock, pause: () => Promise<void>, fixed: FixedAccess) {
     this.#clock = clock;
     this.#pause = pause;
-    this.#hasFixed = [...fixed.accounts].some(
+    this.#hasFixedAdministrator = [...fixed.accounts].some(
       (name) => fixed.prefixOf?.(name) === undefined && managesResources(fixed.rightsOf(name)),
     );
   }
@@ -42,10 +42,10 @@ export class Administrators {
   async requireOne(author: string, before: ResourceSet, after: ResourceSet): Promise<void> {
     const own = accountToId(author);
     const tenant = tenantOf(own);
-    if (tenant === undefined && this.#hasFixed) return;
-    if (!(await this.#isOne(own, before)) || (await this.#isOne(own, after))) return;
+    if (tenant === undefined && this.#hasFixedAdministrator) return;
+    if (!(await this.#isAdministrator(own, before)) || (await this.#isAdministrator(own, after))) return;
     for (const id of after.keys()) {
-      if (kindOf(id) === 'account' && tenantOf(id) === tenant && (await this.#isOne(id, after))) return;
+      if (kindOf(id) === 'account' && tenantOf(id) === tenant && (await this.#isAdministrator(id, after))) return;
     }
     throw new ClusterError(
       'conflict',
@@ -53,7 +53,7 @@ export class Administrators {
     );
   }
 
-  async #isOne(id: string, resources: ResourceSet): Promise<boolean> {
+  async #isAdministrator(id: string, resources: ResourceSet): Promise<boolean> {
     const account = await this.#read(resources.get(id));
     if (account.prefix !== undefined) return false;
     if (managesResources(account)) return true;
@@ -63,19 +63,19 @@ export class Administrators {
     return false;
   }
 
-  async #read(resource: StoredResource | undefined): Promise<Rights> {
+  async #read(resource: StoredResource | undefined): Promise<Permissions> {
     if (resource === undefined) return {};
-    const read = async (): Promise<Rights> => {
+    const read = async (): Promise<Permissions> => {
       await this.#pause();
       const document = await finishWithPauses(openInSlices(resource), this.#pause);
-      return readDocument(rightFields, document, { allowsUnknown: true });
+      return readDocument(permissionFields, document, { allowsUnknown: true });
     };
-    const rights = this.#rights.get(resource) ?? (await withYaml(this.#clock, sourceOf(resource), read));
-    this.#rights.set(resource, rights);
-    return rights;
+    const permissions = this.#permissions.get(resource) ?? (await withYaml(this.#clock, sourceOf(resource), read));
+    this.#permissions.set(resource, permissions);
+    return permissions;
   }
 }
 
-function managesResources({ manage: areas = [] }: Rights): boolean {
+function managesResources({ manage: areas = [] }: Permissions): boolean {
   return areas.includes('*') || areas.includes('resources');
 }

@@ -13,11 +13,11 @@ export async function compareBefore(
   mirror: ResourceMirror,
   show: (resource: StoredResource | undefined) => Promise<string>,
 ): Promise<(resources: ResourceSet) => void> {
-  const wanted = sources.flatMap(({ before = {} }) => Object.entries(before));
-  if (wanted.length === 0) return () => undefined;
+  const expected = sources.flatMap(({ before = {} }) => Object.entries(before));
+  if (expected.length === 0) return () => undefined;
   const { resources } = (await mirror.current()).log;
   const revisions = new Map<string, number | undefined>();
-  for (const [id, seen] of wanted) {
+  for (const [id, seen] of expected) {
     const resource = resources.get(id);
     if ((typeof seen === 'number' ? resource?.revision : await show(resource)) !== seen) throw toConflict(id);
     revisions.set(id, resource?.revision);
@@ -29,6 +29,6 @@ export async function compareBefore(
 
 function toConflict(id: string): ClusterError {
   const own = `${kindOf(id)}/${toOwnName(id.slice(id.indexOf('/') + 1))}`;
-  const text = `nothing was changed: somebody has changed ${own} meanwhile; review your change again`;
-  return new ClusterError('conflict', text, { ran: false });
+  const message = `nothing was changed: somebody has changed ${own} meanwhile; review your change again`;
+  return new ClusterError('conflict', message, { ran: false });
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { findConfigFault } from './resource-checker.js';
+import { findConfigError } from './resource-checker.js';
 
 /** One call of `config.watch`. */
 export interface ConfigWatcher {
@@ -43,8 +43,8 @@ export class ConfigWatchers {
     return {
       stage: 'settings',
       check: ({ fields }) => {
-        const fault = findConfigFault(fields);
-        if (fault !== undefined) throw new ClusterError('invalid-options', fault);
+        const problem = findConfigError(fields);
+        if (problem !== undefined) throw new ClusterError('invalid-options', problem);
         for (const { decode } of this.#watchers.get(id)?.keys() ?? []) decode(fields['value']);
       },
       start: async (document) => {
@@ -59,8 +59,8 @@ export class ConfigWatchers {
     const watchers: Watchers = this.#watchers.get(id) ?? new Map();
     const version = document === undefined ? undefined : JSON.stringify([document.fields, document.texts]);
     const errors: unknown[] = [];
-    for (const [watcher, taken] of watchers) {
-      if (taken === version) continue;
+    for (const [watcher, applied] of watchers) {
+      if (applied === version) continue;
       try {
         await watcher.apply(document === undefined ? undefined : watcher.decode(document.fields['value']));
         if (watchers.has(watcher)) watchers.set(watcher, version);

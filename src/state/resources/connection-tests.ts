@@ -55,8 +55,8 @@ export class ConnectionTests {
   #chooseNode(draft: StoredResource): string {
     const { self, others, capableNodes } = this.#deps;
     const selected = [self, ...others()].filter((node) => isSelected(draft, node)).map(({ name }) => name);
-    const able = new Set([self.name, ...capableNodes()]);
-    const chosen = selected.find((name) => able.has(name));
+    const capable = new Set([self.name, ...capableNodes()]);
+    const chosen = selected.find((name) => capable.has(name));
     if (chosen !== undefined) return chosen;
     throw selected.length === 0
       ? new ClusterError('not-found', `${draft.id} selects no node that is running: check its field nodes`)

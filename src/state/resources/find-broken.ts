@@ -56,8 +56,8 @@ async function findBroken(deps: Deps, changed: StoredResource, next: ResourceSet
     for (const other of others) {
       if (breaks.length >= brokenMax) return;
       await pause();
-      const why = await withDocument(deps, other, check);
-      if (why !== undefined) breaks.push(`${kind}/${nameOf(other)}: ${why}`);
+      const reason = await withDocument(deps, other, check);
+      if (reason !== undefined) breaks.push(`${kind}/${nameOf(other)}: ${reason}`);
     }
   }
 }

@@ -92,8 +92,8 @@ export function withPurges(
  * they retain nothing beyond its quota.
  */
 function toUnknownLoss(id: string): DataLoss {
-  const texts = ['possibly some of its data, because this node cannot compare the two versions'];
-  return hasRoles(id) && tenantOf(id) !== undefined ? { texts } : { texts, limits: {} };
+  const messages = ['possibly some of its data, because this node cannot compare the two versions'];
+  return hasRoles(id) && tenantOf(id) !== undefined ? { texts: messages } : { texts: messages, limits: {} };
 }
 
 /** Whether the nodes still retain data that this resource has discarded. */

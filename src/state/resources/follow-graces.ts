@@ -2,13 +2,13 @@ import { onGrid } from '../../base/time/grid.js';
 import { createYield } from '../../base/time/turns.js';
 import { type Absence, dataOwnersOf, type OwnerSource } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { sparedRecordsOf } from '../placement/api/spared-records.js';
+import { retainedRecordsOf } from '../placement/api/spared-records.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
 import { streams as streamsFeature } from '../streams/feature.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { tenantOf } from './stored-resource.js';
 
-const lookMs = 10_000;
+const sweepIntervalMs = 10_000;
 
 /**
  * Makes the resources and their grace periods available to this node's stores. It also deletes the data of deleted
@@ -20,17 +20,17 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   /** Whether the last complete sweep ran with no grace period active, so that nothing is left to delete. */
   let isClean = false;
   let [isSweeping, hasWarned] = [false, false];
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const ids = [...mirror.log.graces.keys()].filter((id) =>
       owners.listGraces(id).some(({ limits }) => limits !== undefined),
     );
-    const isCut = ids.length > 0 && owners.isDiskLow();
-    if (isCut && !hasWarned) {
+    const isGraceCutShort = ids.length > 0 && owners.isDiskLow();
+    if (isGraceCutShort && !hasWarned) {
       logger.warn('the disk is low, so this node deletes what it has kept for a rollback', {
         resources: ids.slice(0, 20),
       });
     }
-    hasWarned = isCut;
+    hasWarned = isGraceCutShort;
     if (isSweeping || owners.source === undefined || (ids.length === 0 && isClean)) return;
     isSweeping = true;
     try {
@@ -46,7 +46,7 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     owners.source ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;
   });
-  host.stopRequested.listen(onGrid(clock, lookMs, () => void look()));
+  host.stopRequested.listen(onGrid(clock, sweepIntervalMs, () => void check()));
 }
 
 function mirrorToSource(mirror: ResourceMirror): OwnerSource {
@@ -79,7 +79,7 @@ function mirrorToSource(mirror: ResourceMirror): OwnerSource {
 
 async function sweep(host: FeatureHost): Promise<void> {
   const pause = createYield(host.parts.clock);
-  for (const steps = sparedRecordsOf(host)?.sweep(); steps?.next().done === false;) await pause();
+  for (const steps = retainedRecordsOf(host)?.sweep(); steps?.next().done === false;) await pause();
   await removeBacklogs(host);
 }
 

@@ -11,7 +11,7 @@ import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { contentOf } from './api/open-document.js';
 import { textLengthMax } from './read-sources.js';
-import { documentsOf, type Reading } from './source-documents.js';
+import { documentsOf, type ReadContext } from './source-documents.js';
 import { type ChosenPassword, type ResourceSet, sourceOf, type StoredResource, tenantOf } from './stored-resource.js';
 import { idOf } from './restore-hidden.js';
 
@@ -31,10 +31,10 @@ export async function hashPasswords(
   source: ResourceSource,
   known: ResourceSet,
   passwords: Passwords,
-  reading: Reading,
+  reading: ReadContext,
 ): Promise<ResourceSource> {
   if (source.text.length > textLengthMax || !source.text.includes('account')) return source;
-  const parts: (readonly [Range, string])[] = [];
+  const replacements: (readonly [Range, string])[] = [];
   let parsed = '';
   for await (const document of documentsOf(source, reading)) {
     const { tree } = document;
@@ -43,7 +43,7 @@ export async function hashPasswords(
     parsed = document.text;
     const chosen = known.get(id)?.chosenPassword;
     if (chosen !== undefined && (await isReplaced(readLogin(document, source), chosen, passwords, source.tenant))) {
-      parts.push(...toChosenParts(document, chosen.hash));
+      replacements.push(...toChosenReplacements(document, chosen.hash));
       continue;
     }
     const pair = findPair(document, 'password');
@@ -51,9 +51,9 @@ export async function hashPasswords(
     // Leave a short password for the kind's check to report.
     if (pair === undefined || password === undefined || password.length < passwordLengthMin) continue;
     const old = findHash(known, id);
-    parts.push(toPart(document, pair, await toHash(password, old, passwords, source.tenant)));
+    replacements.push(toReplacement(document, pair, await toHash(password, old, passwords, source.tenant)));
   }
-  return parts.length === 0 ? source : { ...source, text: replaceRanges(parsed, parts) };
+  return replacements.length === 0 ? source : { ...source, text: replaceRanges(parsed, replacements) };
 }
 
 /**
@@ -67,7 +67,7 @@ export async function choosePassword(
 ): Promise<{ readonly text: string; readonly chosenPassword: ChosenPassword }> {
   const [first] = parseYaml(sourceOf(stored));
   const document = must(first, 'a document');
-  const text = replaceRanges(document.text, toChosenParts(document, hash));
+  const text = replaceRanges(document.text, toChosenReplacements(document, hash));
   const given = stored.chosenPassword?.replaces ?? readLogin(document, stored) ?? '';
   return { text, chosenPassword: { hash, replaces: await toHash(given, undefined, passwords, tenantOf(stored.id)) } };
 }
@@ -87,8 +87,8 @@ export function keepChosenPasswords(
     if (chosenPassword?.hash !== seen.get(id)?.chosenPassword?.hash) {
       throw new ClusterError('conflict', `${id} has just been changed: try again`);
     }
-    const isKept = chosenPassword !== undefined && sourceOf(resource).includes(chosenPassword.hash);
-    return isKept ? [{ ...resource, chosenPassword }] : [];
+    const isRetained = chosenPassword !== undefined && sourceOf(resource).includes(chosenPassword.hash);
+    return isRetained ? [{ ...resource, chosenPassword }] : [];
   });
 }
 
@@ -107,11 +107,11 @@ async function isReplaced(
  * Returns the edits that set a chosen password. If the account had only a key, that served as its password, so it is
  * replaced.
  */
-function toChosenParts(document: YamlDocument, hash: string): (readonly [Range, string])[] {
-  const duty = findPair(document, 'mustchangepassword');
+function toChosenReplacements(document: YamlDocument, hash: string): (readonly [Range, string])[] {
+  const mustChange = findPair(document, 'mustchangepassword');
   return [
-    toPart(document, must(findLogin(document), 'a key or a password'), hash),
-    ...(duty === undefined ? [] : [[rangeOfPair(document, duty), 'mustChangePassword: false'] as const]),
+    toReplacement(document, must(findLogin(document), 'a key or a password'), hash),
+    ...(mustChange === undefined ? [] : [[rangeOfPair(document, mustChange), 'mustChangePassword: false'] as const]),
   ];
 }
 
@@ -172,7 +172,7 @@ function findHash(known: ResourceSet, id: string): string | undefined {
   return isScalar(value) && isPasswordHash(value.source ?? '') ? value.source : undefined;
 }
 
-function toPart(document: YamlDocument, pair: Pair, hash: string): readonly [Range, string] {
+function toReplacement(document: YamlDocument, pair: Pair, hash: string): readonly [Range, string] {
   return [rangeOfPair(document, pair), `password: '${hash}'`];
 }
 

@@ -14,7 +14,7 @@ import { isPasswordHash } from '../../cluster/access/passwords.js';
 import { findLiteral } from './hash-passwords.js';
 import { accountResource, configResource } from './options.js';
 import { namesVariables } from './stored-resource.js';
-import { findConfigFault } from './resource-checker.js';
+import { findConfigError } from './resource-checker.js';
 import { AccountAccess } from '../../cluster/access/account-access.js';
 import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
 import { createYield } from '../../base/time/turns.js';
@@ -56,11 +56,11 @@ export function createKinds(
     access.set(user, toAccess(user, given, roles));
     accounts.set(user, given);
   };
-  const setRole = async (name: string, rights: Role | undefined): Promise<void> => {
-    if (rights === undefined) roles.delete(name);
-    else roles.set(name, rights);
+  const setRole = async (name: string, permissions: Role | undefined): Promise<void> => {
+    if (permissions === undefined) roles.delete(name);
+    else roles.set(name, permissions);
     // Do not publish a tenant's role. Outside its tenant, its permissions would apply to the whole cluster.
-    if (findTenant(name) === undefined) access.setRole(name, rights);
+    if (findTenant(name) === undefined) access.setRole(name, permissions);
     const pause = createYield(host.parts.clock);
     for (const [user, given] of accounts) {
       if (given.roles?.includes(name) !== true) continue;
@@ -206,8 +206,8 @@ function toAccess(
 }
 
 function checkConfig({ fields }: ResourceDocument): void {
-  const fault = findConfigFault(fields);
-  if (fault !== undefined) throw new ClusterError('invalid-options', fault);
+  const problem = findConfigError(fields);
+  if (problem !== undefined) throw new ClusterError('invalid-options', problem);
 }
 
 /** The fields and checks of the kinds `account`, `role`, `tenant` and `config`, for use without a running node. */

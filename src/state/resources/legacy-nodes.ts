@@ -22,7 +22,7 @@ export function findNodesWithoutTenants(rpc: Pick<RpcApi, 'instances'>): readonl
 export function reportNodesWithoutTenants(node: HostNode, mirror: ResourceMirror): void {
   let reported = '';
   let clear: (() => void) | undefined;
-  const look = (): void => {
+  const check = (): void => {
     const older = findNodesWithoutTenants(node.rpc);
     const isRisk = older.length > 0 && [...mirror.log.resources.keys()].some((id) => kindOf(id) === 'tenant');
     const names = isRisk ? older.join(', ') : '';
@@ -35,6 +35,6 @@ export function reportNodesWithoutTenants(node: HostNode, mirror: ResourceMirror
     node.parts.logger.error(`${message}; ${remedy}`);
     clear = healthOf(node).raise({ kind: 'at-risk', subject: 'tenants', message, remedy });
   };
-  mirror.changes.add(look);
-  node.rpc.listen(({ instance }) => (instance.service.name === resourceService.name ? look() : undefined));
+  mirror.changes.add(check);
+  node.rpc.listen(({ instance }) => (instance.service.name === resourceService.name ? check() : undefined));
 }

@@ -39,7 +39,7 @@ const waitingTriesMax = 6;
  */
 export class LocalResource {
   readonly #deps: LocalDeps;
-  #wanted: StoredResource;
+  #desired: StoredResource;
   /** The kind that should run the resource, or `undefined` if it should not run. */
   #kind: ResourceKind | undefined;
   #running: RunningResource | undefined;
@@ -53,10 +53,10 @@ export class LocalResource {
   /** The call of the kind that is in progress. */
   #call: Promise<void> | undefined;
 
-  constructor(deps: LocalDeps, wanted: StoredResource) {
+  constructor(deps: LocalDeps, desired: StoredResource) {
     this.#deps = deps;
-    this.#wanted = wanted;
-    this.#state = { id: wanted.id, state: 'unused' };
+    this.#desired = desired;
+    this.#state = { id: desired.id, state: 'unused' };
   }
 
   get state(): ResourceState {
@@ -69,13 +69,13 @@ export class LocalResource {
    */
   get shownState(): ResourceState {
     if (this.#state.state !== 'ready') return this.#state;
-    const [trouble, note] = [this.#running?.trouble?.(), this.#note()];
-    if (trouble !== undefined) return { id: this.#state.id, state: 'failed', reason: trouble, running: true };
+    const [problem, note] = [this.#running?.trouble?.(), this.#note()];
+    if (problem !== undefined) return { id: this.#state.id, state: 'failed', reason: problem, running: true };
     return note === undefined ? this.#state : { ...this.#state, reason: note };
   }
 
   get needs(): readonly string[] {
-    return this.#wanted.needs;
+    return this.#desired.needs;
   }
 
   get kind(): ResourceKind | undefined {
@@ -93,9 +93,10 @@ export class LocalResource {
   }
 
   /** Sets the desired version and its kind. If `kind` is undefined, the resource should not run. */
-  setDesired(kind: ResourceKind | undefined, wanted: StoredResource = this.#wanted): void {
-    const isSame = kind === this.#kind && wanted.digest === this.#wanted.digest && wanted.phase === this.#wanted.phase;
-    this.#wanted = wanted;
+  setDesired(kind: ResourceKind | undefined, desired: StoredResource = this.#desired): void {
+    const isSame =
+      kind === this.#kind && desired.digest === this.#desired.digest && desired.phase === this.#desired.phase;
+    this.#desired = desired;
     if (isSame) return;
     this.#kind = kind;
     this.#warnings.clear();
@@ -105,7 +106,7 @@ export class LocalResource {
   }
 
   report(state: ResourceState['state'], reason?: string): void {
-    const { id } = this.#wanted;
+    const { id } = this.#desired;
     if (state === 'failed' && (this.#state.state !== state || this.#state.reason !== reason)) {
       this.#deps.logger.error('a resource failed on this node', { resource: id, reason });
     }
@@ -115,7 +116,7 @@ export class LocalResource {
   /** Starts, updates or stops the resource to match the desired version. Never rejects. */
   async apply(): Promise<void> {
     this.#dueAt = undefined;
-    const call = this.#try().finally(() => {
+    const call = this.#reconcile().finally(() => {
       this.#call = undefined;
     });
     this.#call = call;
@@ -133,9 +134,9 @@ export class LocalResource {
     await endsInTime(this.#deps.clock, kindCallMs, stopped);
   }
 
-  async #try(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const kind = this.#kind;
-    const reason = this.#deps.forgotten.has(this.#wanted.id) ? 'replaced' : 'removed';
+    const reason = this.#deps.forgotten.has(this.#desired.id) ? 'replaced' : 'removed';
     try {
       await (kind === undefined ? this.#stopRunning(reason) : this.#start(kind));
       // If `#dueAt` is set, `setDesired` was called with a newer version in the meantime.
@@ -156,15 +157,15 @@ export class LocalResource {
   #warn(reason: string): void {
     if (this.#warnings.has(reason)) return;
     this.#warnings.add(reason);
-    this.#deps.logger.warn('a resource has a doubtful text', { resource: this.#wanted.id, reason });
+    this.#deps.logger.warn('a resource has a doubtful text', { resource: this.#desired.id, reason });
   }
 
   async #start(kind: ResourceKind): Promise<void> {
-    const [{ clock }, wanted] = [this.#deps, this.#wanted];
-    const document = await withYaml(clock, sourceOf(wanted), async () => {
+    const [{ clock }, desired] = [this.#deps, this.#desired];
+    const document = await withYaml(clock, sourceOf(desired), async () => {
       const pause = createYield(clock);
       const opened = await finishWithPauses(
-        openInSlices(wanted, (reason) => this.#warn(reason)),
+        openInSlices(desired, (reason) => this.#warn(reason)),
         pause,
       );
       await pause();
@@ -187,7 +188,7 @@ export class LocalResource {
     try {
       await running?.stop(reason);
     } catch (error) {
-      this.#deps.logger.error('a resource stopped with an error', { resource: this.#wanted.id, error });
+      this.#deps.logger.error('a resource stopped with an error', { resource: this.#desired.id, error });
     }
   }
 }

@@ -22,10 +22,10 @@ export interface ReportSources {
 }
 
 /** Time allowed for a report's round trip, on top of any wait. */
-const answerMs = 1500;
+const responseTimeoutMs = 1500;
 /** A member that has just joined registers its resource service within this time, if it has a registry. */
-const offerMs = 2000;
-const askAgainMs = 100;
+const serviceWaitMs = 2000;
+const retryDelayMs = 100;
 
 /** Builds this node's report. With a revision, it first waits up to `waitMs` until that is applied. */
 export async function reportHere(sources: ReportSources, query: ReportQuery): Promise<NodeReport> {
@@ -37,7 +37,7 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
       ? readReport(sources, revision).state !== 'starting'
       : runner.revision >= revision &&
         !runner.states().some(({ id, state }) => state === 'starting' && tenantOf(id) === tenant);
-  await waitUntil(node.parts.clock, waitMs, isApplied, (look) => runner.changes.add(look));
+  await waitUntil(node.parts.clock, waitMs, isApplied, (check) => runner.changes.add(check));
   const report = readReport(sources, revision);
   return {
     // No commit has revision 0. The console passes it to get a short report.
@@ -54,28 +54,28 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
  */
 async function withFindings(node: HostNode, report: NodeReport): Promise<NodeReport> {
   const lags = await lagsOf(node).list();
-  const [concerns, weakPoints] = [healthOf(node).examine(), healthOf(node).weakPoints()];
+  const [warnings, weakPoints] = [healthOf(node).examine(), healthOf(node).weakPoints()];
   const notices = healthOf(node).notices();
   return {
     ...report,
-    ...(concerns.length > 0 && { concerns }),
+    ...(warnings.length > 0 && { concerns: warnings }),
     ...(weakPoints.length > 0 && { weakPoints }),
     ...(lags.length > 0 && { lags }),
     ...(notices.length > 0 && { notices }),
   };
 }
 
-function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: number): NodeReport {
+function readReport({ node, runner, mirror: { fault } }: ReportSources, targetRevision: number): NodeReport {
   const parts = [...node.startup.parts()];
   if (fault !== undefined) parts.push({ name: 'registry', state: 'failed', reason: withoutCode(fault.message) });
   const resources = runner.shownStates();
   // Use `states`, not `shownStates`: an external outage must not fail every `apply`, or block a rolling restart.
   const states = new Set([...parts, ...runner.states()].map(({ state }) => state));
-  if (runner.revision < wanted && fault === undefined) states.add('starting');
+  if (runner.revision < targetRevision && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
   const report: NodeReport = { node: node.name, state, revision: runner.revision, parts, resources };
-  const concerns = healthOf(node).list();
-  return concerns.length === 0 ? report : { ...report, concerns };
+  const warnings = healthOf(node).list();
+  return warnings.length === 0 ? report : { ...report, concerns: warnings };
 }
 
 /**
@@ -95,7 +95,7 @@ export function findFailures({ runner, mirror: { fault } }: Omit<ReportSources, 
 /** Fetches the reports of all members concurrently. */
 export function collectReports(node: HostNode, query: ReportQuery): Promise<readonly NodeReport[]> {
   const names = node.members().map(({ name }) => name);
-  return Promise.all(names.toSorted().map((name) => askMember(node, name, query)));
+  return Promise.all(names.toSorted().map((name) => fetchReport(node, name, query)));
 }
 
 /**
@@ -106,46 +106,46 @@ export async function awaitNewest({ node, mirror }: ReportSources, query: Report
   const { revision } = (await mirror.current()).log;
   const reports = await collectReports(node, { ...query, revision });
   if (reports.every((report) => report.state === 'unused' || report.revision >= revision)) return reports;
-  const text = 'the change is committed, but not all nodes have applied it yet: ask the operator to check the nodes';
-  throw new ClusterError('deadline-exceeded', text);
+  const message = 'the change is committed, but not all nodes have applied it yet: ask the operator to check the nodes';
+  throw new ClusterError('deadline-exceeded', message);
 }
 
 /** Fetches one member's report, and retries if the member restarts during the wait. */
-async function askMember(node: HostNode, name: string, query: ReportQuery): Promise<NodeReport> {
+async function fetchReport(node: HostNode, name: string, query: ReportQuery): Promise<NodeReport> {
   const {
     rpc,
     parts: { clock },
   } = node;
   const offers = (service: string): boolean => rpc.instances(service).some((instance) => instance.node === name);
   const start = clock.now();
-  const restMs = (): number => Math.max(0, Math.floor(start + (query.waitMs ?? 0) - clock.now()));
+  const remainingMs = (): number => Math.max(0, Math.floor(start + (query.waitMs ?? 0) - clock.now()));
   const empty = { node: name, revision: 0, parts: [], resources: [] };
   const isCore = node.members().find((member) => member.name === name)?.tags?.[coreTag.name] === coreTag.value;
   for (;;) {
     try {
-      if (isCore) return { ...empty, state: 'unused', ...(await askConcerns(node, name)) };
-      const waitMs = restMs();
-      const options = { node: name, timeoutMs: waitMs + answerMs, [retriedByCaller]: () => restMs() > 0 };
+      if (isCore) return { ...empty, state: 'unused', ...(await fetchWarnings(node, name)) };
+      const waitMs = remainingMs();
+      const options = { node: name, timeoutMs: waitMs + responseTimeoutMs, [retriedByCaller]: () => remainingMs() > 0 };
       return await rpc.client(resourceContract).report({ ...query, waitMs }, options);
     } catch (error) {
       const status = node.members().find((member) => member.name === name)?.status;
       const isUnused = status === 'alive' && offers('scalebus.node') && !offers(resourceContract.name);
-      const isOver = restMs() === 0 || status === undefined || node.state !== 'running';
-      if (isUnused && (isOver || clock.now() - start >= offerMs)) return { ...empty, state: 'unused' };
+      const isOver = remainingMs() === 0 || status === undefined || node.state !== 'running';
+      if (isUnused && (isOver || clock.now() - start >= serviceWaitMs)) return { ...empty, state: 'unused' };
       const link = { name: 'link', state: 'failed', reason: withoutCode(errorText(error)) } as const;
       if (isOver) return { ...empty, state: 'unreachable', parts: [link] };
-      await sleep(clock, retryPauseMs(clock, { budget: 'node reports', pause: askAgainMs }, error));
+      await sleep(clock, retryPauseMs(clock, { budget: 'node reports', pause: retryDelayMs }, error));
     }
   }
 }
 
 /** Fetches the warnings and notices of a `scalebus/core` node, which has no resource service. */
-async function askConcerns({ rpc }: HostNode, name: string): Promise<Pick<NodeReport, 'concerns' | 'notices'>> {
-  const options = { node: name, timeoutMs: answerMs };
+async function fetchWarnings({ rpc }: HostNode, name: string): Promise<Pick<NodeReport, 'concerns' | 'notices'>> {
+  const options = { node: name, timeoutMs: responseTimeoutMs };
   const hasNotices = nodesOf(rpc, noticesWire.service, noticesWire.name).includes(name);
-  const [concerns, notices] = await Promise.all([
+  const [warnings, notices] = await Promise.all([
     callWire(rpc, warningsWire, undefined, options),
     hasNotices ? callWire(rpc, noticesWire, undefined, options) : [],
   ]);
-  return { ...(concerns.length > 0 && { concerns }), ...(notices.length > 0 && { notices }) };
+  return { ...(warnings.length > 0 && { concerns: warnings }), ...(notices.length > 0 && { notices }) };
 }

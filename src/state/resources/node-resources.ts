@@ -49,7 +49,7 @@ export class NodeResources implements Resources, ClusterConfig {
    */
   readonly #kinds = new Set(['rule', 'mqtt-broker', 'mqtt-gateway', 'stream', 'bridge', 'account', 'role', 'config']);
   /** Registrations of kinds and watchers that wait until the feature is loaded. */
-  readonly #early = new Set<(running: RunningResources) => void>();
+  readonly #pendingRegistrations = new Set<(running: RunningResources) => void>();
   #loading: Promise<RunningResources> | undefined;
   #running: RunningResources | undefined;
 
@@ -73,8 +73,8 @@ export class NodeResources implements Resources, ClusterConfig {
     this.#loading = this.#create();
     const started = this.#loading.then((running) => {
       this.#running = running;
-      for (const add of this.#early) add(running);
-      this.#early.clear();
+      for (const add of this.#pendingRegistrations) add(running);
+      this.#pendingRegistrations.clear();
       return running.start();
     });
     this.#startup.add('resources', started);
@@ -113,11 +113,11 @@ export class NodeResources implements Resources, ClusterConfig {
 
   #whenRunning(add: (running: RunningResources) => Unlisten): Unlisten {
     if (this.#running !== undefined) return add(this.#running);
-    let remove: Unlisten = () => void this.#early.delete(addLater);
+    let remove: Unlisten = () => void this.#pendingRegistrations.delete(addLater);
     const addLater = (running: RunningResources): void => {
       remove = add(running);
     };
-    this.#early.add(addLater);
+    this.#pendingRegistrations.add(addLater);
     return () => remove();
   }
 
@@ -127,10 +127,10 @@ export class NodeResources implements Resources, ClusterConfig {
 
   async #loaded(): Promise<RunningResources> {
     if (this.#loading !== undefined) return this.#loading;
-    throw new ClusterError('not-found', noRegistryText);
+    throw new ClusterError('not-found', noRegistryMessage);
   }
 }
 
 /** The error message for a node that has no registry. */
-export const noRegistryText =
+export const noRegistryMessage =
   "resources need a registry, and this node knows none: start one node with --registry --data DIR, or with { registry: true, data: 'DIR' }";

@@ -36,10 +36,10 @@ import {
   toIds,
   toSources,
 } from './api/resource-changes.js';
-import { type DocumentFault, isFault } from './api/open-document.js';
-import { hintAtConcerns } from './commands/hint-at-concerns.js';
+import { type DocumentError, isDocumentError } from './api/open-document.js';
+import { printNodeWarnings } from './commands/hint-at-concerns.js';
 import { differenceToLines, resourceToLine, revisionToLine } from './commands/resource-lines.js';
-import { readSources, refuseFaults } from './read-sources.js';
+import { readSources, combineErrors } from './read-sources.js';
 import type { Verdict } from './resource-checker.js';
 import { kindOf, type StoredResource, tenantOf } from './stored-resource.js';
 import { applyOfTenant, deleteOfTenant, diffOfTenant, getOfTenant, statusOfTenant } from './tenant-calls.js';
@@ -130,7 +130,7 @@ export const operations = [
     right: ['manage', 'resources'],
     audit: false,
     answer: (input, { invoke, caller }) =>
-      invoke(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
+      invoke(diff, toSources(input, caller)).then((): readonly DocumentError[] => [], toDocumentErrors),
   }),
   defineOperation({
     summary: 'connect to each server of the bridges among documents, and write nothing',
@@ -150,11 +150,11 @@ export const operations = [
     wire: get,
     tenants: getOfTenant,
     http: 'GET /api/resources',
-    answer: async ({ after = '', limit: wanted, ...query }, { invoke }) => {
+    answer: async ({ after = '', limit: rowsMax, ...query }, { invoke }) => {
       const rest = (await invoke(get, query)).filter(({ id }) => id > after);
       return takeRows(
         rest.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
-        wanted,
+        rowsMax,
       );
     },
     cli: {
@@ -171,8 +171,8 @@ export const operations = [
     input: fields({ filter, limit }),
     wire: history,
     http: 'GET /api/resources/history',
-    answer: async ({ limit: wanted, ...query }, { invoke }) =>
-      takeRows((await invoke(history, query)).toReversed(), wanted),
+    answer: async ({ limit: rowsMax, ...query }, { invoke }) =>
+      takeRows((await invoke(history, query)).toReversed(), rowsMax),
     cli: {
       usage: 'history [resource] [name]',
       summary: 'list the commits: all, of KIND or of KIND/NAME',
@@ -263,7 +263,7 @@ export const operations = [
         check: flag('--check', 'fail also if a node has a warning, or a resource cannot do its work', toggle),
       }),
       send: async (_input, work) => {
-        await hintAtConcerns(work);
+        await printNodeWarnings(work);
         return {};
       },
       show: (work, reports, { check }) => {
@@ -307,20 +307,26 @@ function isConfirmed(input: unknown): boolean {
  * Copies only the fields that a relayed request may set, and prefixes each file name. Attached files pass unchecked,
  * because a node runs one as code only if it was signed with the code key.
  */
-function onlyDocuments(sources: readonly ResourceSource[], beforeName = ''): readonly ResourceSource[] {
+function onlyDocuments(sources: readonly ResourceSource[], namePrefix = ''): readonly ResourceSource[] {
   const options = readCommitOptions(sources);
   return sources.map(({ file, text, files: attached, before }) =>
-    withoutUndefined({ file: beforeName + file, text, files: attached, before, ...options }),
+    withoutUndefined({ file: namePrefix + file, text, files: attached, before, ...options }),
   );
 }
 
 /** Converts a validation error to the result of a check. Any other error is rethrown. */
-function errorToFaults(error: unknown): readonly DocumentFault[] {
+function toDocumentErrors(error: unknown): readonly DocumentError[] {
   const { code, details, message } = ClusterError.from(error, 'internal');
   if (code !== 'invalid-options' && code !== 'too-large') throw error;
-  const faults = Array.isArray(details) ? details.filter(isFault) : [];
-  if (faults.length === 0) return [{ line: 1, column: 1, message: withoutCode(message) }];
-  return faults.slice(0, 100).map((fault) => ({ line: fault.line, column: fault.column, message: fault.message }));
+  const errors = Array.isArray(details) ? details.filter(isDocumentError) : [];
+  if (errors.length === 0) return [{ line: 1, column: 1, message: withoutCode(message) }];
+  return errors
+    .slice(0, 100)
+    .map((documentError) => ({
+      line: documentError.line,
+      column: documentError.column,
+      message: documentError.message,
+    }));
 }
 
 async function readFiles(input: Files, { variable, terminal }: CommandRuntime): Promise<readonly ResourceSource[]> {
@@ -329,7 +335,7 @@ async function readFiles(input: Files, { variable, terminal }: CommandRuntime): 
     import('../../config/doubtful-texts.js'),
   ]);
   const sources = await readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
-  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
+  for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);
   return sources;
 }
 
@@ -360,7 +366,7 @@ async function findIds(
   work: CommandRuntime,
 ): Promise<readonly string[]> {
   const { drafts, faults } = await readSources(await readFiles(input, work), () => '');
-  if (faults.length > 0) throw refuseFaults(faults);
+  if (faults.length > 0) throw combineErrors(faults);
   const [kind = '', ...others] = input.resource;
   const named = kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
   if (named.length + drafts.size === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');

@@ -6,8 +6,8 @@ import type { YamlDocument } from '../../config/yaml.js';
 import { cutContent, cutDocument } from '../../config/yaml-comments.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
-import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
-import { documentsOf, type Reading } from './source-documents.js';
+import { type DocumentError, locateError, ownFields } from './api/open-document.js';
+import { documentsOf, type ReadContext } from './source-documents.js';
 import {
   namesVariables,
   sourceForOlderNodes,
@@ -18,13 +18,13 @@ import {
 import { checkTenant, toClusterId, toResourceId } from './tenant-documents.js';
 
 /** The file and line at which a document begins. */
-export interface DocumentPlace {
+export interface DocumentLocation {
   readonly file: string;
   readonly line: number;
 }
 
 /** A document that is not committed yet. */
-export interface Draft extends DocumentPlace {
+export interface Draft extends DocumentLocation {
   readonly resource: StoredResource;
 }
 
@@ -41,17 +41,17 @@ export type Digest = (text: string) => string;
 export const textLengthMax = 4_000_000;
 
 /** Limit on the errors collected. Nobody reads more, and locating each one costs a search of its file. */
-const faultsMax = 1000;
+const errorsMax = 1000;
 
 /** Splits files into documents and reads their common fields. Throws `too-large` beyond the limits in `reading`. */
 export async function readSources(
   sources: readonly ResourceSource[],
   digest: Digest,
-  reading: Reading = {},
+  reading: ReadContext = {},
 ): Promise<ReadSources> {
   const read: ReadSources = { drafts: new Map(), faults: [] };
   for (const source of sources) {
-    if (read.faults.length >= faultsMax) break;
+    if (read.faults.length >= errorsMax) break;
     const before = read.drafts.size + read.faults.length;
     const isTooLong = source.text.length > textLengthMax;
     if (!isTooLong) await readSource(source, digest, read, reading);
@@ -68,18 +68,18 @@ async function readSource(
   given: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
-  reading: Reading,
+  reading: ReadContext,
 ): Promise<void> {
   const { file, files = {}, tenant } = given;
   for await (const document of documentsOf(given, reading)) {
-    if (faults.length >= faultsMax) return;
+    if (faults.length >= errorsMax) return;
     const { contents } = document.tree;
-    const fault = document.findError();
-    if (fault !== undefined) {
+    const syntaxError = document.findError();
+    if (syntaxError !== undefined) {
       const last = faults.at(-1);
       // Avoid duplicates: each invalid document of a file reports the first tab character in that file.
-      if (last?.file === file && last.line === fault.line) return;
-      faults.push({ file, ...fault, message: fault.message + hintOf(document) });
+      if (last?.file === file && last.line === syntaxError.line) return;
+      faults.push({ file, ...syntaxError, message: syntaxError.message + hintOf(document) });
       continue;
     }
     if (contents === null || document.isEmpty) continue;
@@ -95,7 +95,7 @@ async function readSource(
       drafts.set(resource.id, { resource, file, line });
     } catch (error) {
       const found = await locate(source, error, reading);
-      faults.push(...placeFaults({ file, line }, found));
+      faults.push(...toFileErrors({ file, line }, found));
     }
   }
 }
@@ -114,7 +114,7 @@ function cutSource(
   return isForTenant ? { source: cutContent(text, start, end), linesAbove: 0 } : cutDocument(text, start, end);
 }
 
-async function locate(source: string, error: unknown, { withYaml }: Reading): Promise<readonly DocumentFault[]> {
+async function locate(source: string, error: unknown, { withYaml }: ReadContext): Promise<readonly DocumentError[]> {
   return withYaml?.(source, () => locateError(source, error)) ?? locateError(source, error);
 }
 
@@ -195,8 +195,9 @@ function pickFiles(
  */
 function refuseCapitals(fields: readonly string[]): void {
   for (const field of fields) {
-    const small = field.toLowerCase();
-    if (field !== small && (small === 'kind' || small === 'name')) throw invalid(`write ${small} in small letters`);
+    const lowercase = field.toLowerCase();
+    if (field !== lowercase && (lowercase === 'kind' || lowercase === 'name'))
+      throw invalid(`write ${lowercase} in small letters`);
   }
 }
 
@@ -205,31 +206,34 @@ function isName(value: unknown): value is string {
 }
 
 function readSelection(nodes: unknown): NodeSelection {
-  const todo = 'give names, such as [a, b], or tags, such as { zone: north }';
+  const advice = 'give names, such as [a, b], or tags, such as { zone: north }';
   if (typeof nodes !== 'object' || nodes === null || Array.isArray(nodes)) {
-    return nodes === 'all' || nodes === '*' ? { tags: {} } : { names: readList('nodes', todo, nodes) };
+    return nodes === 'all' || nodes === '*' ? { tags: {} } : { names: readList('nodes', advice, nodes) };
   }
   const tags = Object.entries(nodes);
   if (tags.every(([, value]) => typeof value === 'string')) return { tags: Object.fromEntries(tags) };
-  throw optionError('nodes', todo, nodes);
+  throw optionError('nodes', advice, nodes);
 }
 
-function readList(field: string, todo: string, value: unknown): readonly string[] {
+function readList(field: string, advice: string, value: unknown): readonly string[] {
   const items: readonly unknown[] = Array.isArray(value) ? value : [value];
   return items.map((item) => {
     if (typeof item === 'string' && /^[^\s,=*]+$/.test(item)) return item;
-    throw optionError(field, todo, item);
+    throw optionError(field, advice, item);
   });
 }
 
 /** Converts line numbers within a document to line numbers within its file. */
-export function placeFaults({ file, line: first }: DocumentPlace, faults: readonly DocumentFault[]): ResourceFault[] {
-  return faults.map(({ line, column, message }) => ({ file, line: first + line - 1, column, message }));
+export function toFileErrors(
+  { file, line: first }: DocumentLocation,
+  errors: readonly DocumentError[],
+): ResourceFault[] {
+  return errors.map(({ line, column, message }) => ({ file, line: first + line - 1, column, message }));
 }
 
 /** Combines document errors into one `invalid-options` error, sorted by file and line. */
-export function refuseFaults(faults: readonly ResourceFault[]): ClusterError {
-  const details = faults.toSorted((left, right) => left.file.localeCompare(right.file) || left.line - right.line);
+export function combineErrors(errors: readonly ResourceFault[]): ClusterError {
+  const details = errors.toSorted((left, right) => left.file.localeCompare(right.file) || left.line - right.line);
   // List only the first ten, because a long message is truncated on its way to another process.
   const lines = details.slice(0, 10).map(({ file, line, column, message }) => `${file}:${line}:${column}: ${message}`);
   if (details.length > lines.length) lines.push(`and ${details.length - lines.length} more mistakes`);

@@ -8,7 +8,7 @@ import { createYield } from '../../base/time/turns.js';
 import { endsInTime, waitUntil } from '../../base/time/waiting.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
-import { type DocumentFault, locateError, openInSlices } from './api/open-document.js';
+import { type DocumentError, locateError, openInSlices } from './api/open-document.js';
 import {
   isSelected,
   kindOf,
@@ -21,7 +21,7 @@ import {
 /** The result of a kind's check of one document. */
 export interface Verdict {
   readonly id: string;
-  readonly faults: readonly DocumentFault[];
+  readonly faults: readonly DocumentError[];
   readonly needs: readonly string[];
   /** Omitted by older nodes, which take a placeholder for a literal secret. */
   readonly knowsPlaceholders?: true;
@@ -46,7 +46,7 @@ export interface CheckerDeps {
 }
 
 /** State shared by the checks of one batch of documents. */
-interface Round {
+interface CheckBatch {
   readonly pause: () => Promise<void>;
   /** The id of the document that made each claim, such as on a port. */
   readonly claimed: Map<string, string>;
@@ -55,12 +55,12 @@ interface Round {
 /** Checks the documents whose kind exists on this node, and skips the others. */
 export async function checkHere(deps: CheckerDeps, resources: readonly StoredResource[]): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
-  const round: Round = { pause: createYield(deps.clock), claimed: new Map() };
+  const batch: CheckBatch = { pause: createYield(deps.clock), claimed: new Map() };
   for (const resource of resources) {
     const kind = deps.findKind(resource.id);
     if (kind === undefined) continue;
-    verdicts.push(await withYaml(deps.clock, sourceOf(resource), () => checkOne(deps, kind, resource, round)));
-    await round.pause();
+    verdicts.push(await withYaml(deps.clock, sourceOf(resource), () => checkOne(deps, kind, resource, batch)));
+    await batch.pause();
   }
   return verdicts;
 }
@@ -69,7 +69,7 @@ async function checkOne(
   { clock, nodesWithoutTenants }: CheckerDeps,
   kind: ResourceKind,
   resource: StoredResource,
-  { pause, claimed }: Round,
+  { pause, claimed }: CheckBatch,
 ): Promise<Verdict> {
   const { id } = resource;
   try {
@@ -97,7 +97,7 @@ async function checkOne(
  * cannot detect that, because it knows only what is running.
  */
 function addClaims(
-  claimed: Round['claimed'],
+  claimed: CheckBatch['claimed'],
   id: string,
   { tenant }: ResourceDocument,
   claims: readonly string[],
@@ -119,46 +119,47 @@ export async function checkInCluster(
   resources: readonly StoredResource[],
 ): Promise<ReadonlyMap<string, Verdict>> {
   const { self, clock, logger } = deps;
-  const open = new Map(resources.map((resource) => [resource.id, resource]));
+  const unchecked = new Map(resources.map((resource) => [resource.id, resource]));
   const verdicts = new Map<string, Verdict>();
-  const openAt = (node: SelectableNode): StoredResource[] => [...open.values()].filter((one) => isSelected(one, node));
-  const take = (answer: readonly Verdict[]): void => {
-    for (const verdict of answer) if (open.delete(verdict.id)) verdicts.set(verdict.id, verdict);
+  const uncheckedAt = (node: SelectableNode): StoredResource[] =>
+    [...unchecked.values()].filter((one) => isSelected(one, node));
+  const take = (response: readonly Verdict[]): void => {
+    for (const verdict of response) if (unchecked.delete(verdict.id)) verdicts.set(verdict.id, verdict);
   };
   const isTrusted = ({ id, faults, knowsPlaceholders }: Verdict): boolean =>
     knowsPlaceholders === true ||
     faults.length > 0 ||
     deps.findKind(id) === undefined ||
-    open.get(id)?.source.includes('${') !== true;
-  take(await checkHere(deps, openAt(self)));
-  const asked = new Set(deps.others().filter((node) => openAt(node).length > 0));
-  const answers = new Listeners<void>();
-  const waitMs = 1000 + 2 * open.size;
-  for (const node of asked) {
+    unchecked.get(id)?.source.includes('${') !== true;
+  take(await checkHere(deps, uncheckedAt(self)));
+  const pendingNodes = new Set(deps.others().filter((node) => uncheckedAt(node).length > 0));
+  const responses = new Listeners<void>();
+  const waitMs = 1000 + 2 * unchecked.size;
+  for (const node of pendingNodes) {
     void deps
-      .requestCheck(node.name, openAt(node), waitMs)
+      .requestCheck(node.name, uncheckedAt(node), waitMs)
       .then(
-        (answer) => take(answer.filter(isTrusted)),
+        (response) => take(response.filter(isTrusted)),
         (error: unknown) => logger.debug('a node did not check documents', { node: node.name, error }),
       )
       .finally(() => {
-        asked.delete(node);
-        answers.tell();
+        pendingNodes.delete(node);
+        responses.tell();
       });
   }
   await waitUntil(
     clock,
     waitMs,
-    () => open.size === 0 || asked.size === 0,
-    (look) => answers.add(look),
+    () => unchecked.size === 0 || pendingNodes.size === 0,
+    (check) => responses.add(check),
   );
-  take(await checkHere(deps, [...open.values()]));
+  take(await checkHere(deps, [...unchecked.values()]));
   const pause = createYield(clock);
-  for (const resource of open.values()) {
-    const faults = await withYaml(clock, sourceOf(resource), () =>
+  for (const resource of unchecked.values()) {
+    const errors = await withYaml(clock, sourceOf(resource), () =>
       finishWithPauses(checkUnused(deps, resource), pause),
     );
-    take([{ id: resource.id, needs: [], faults }]);
+    take([{ id: resource.id, needs: [], faults: errors }]);
     await pause();
   }
   return verdicts;
@@ -168,17 +169,17 @@ export async function checkInCluster(
  * Checks a document whose kind no node has. Only a config is valid then, because it may be stored before a program
  * watches it.
  */
-function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentFault[]> {
+function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentError[]> {
   const kind = kindOf(resource.id);
-  const fault =
+  const problem =
     kind === 'config'
-      ? findConfigFault((yield* openInSlices(resource)).fields)
+      ? findConfigError((yield* openInSlices(resource)).fields)
       : `kind: no selected node has the kind ${kind}; this node has ${kindNames().join(', ')}`;
-  return fault === undefined ? [] : locateError(sourceOf(resource), fault);
+  return problem === undefined ? [] : locateError(sourceOf(resource), problem);
 }
 
 /** Returns an error message unless `value` is the config's only field. */
-export function findConfigFault(fields: object): string | undefined {
+export function findConfigError(fields: object): string | undefined {
   const other = Object.keys(fields).find((name) => name !== 'value');
   if (other !== undefined) return `${other}: write the settings of a config below the field "value"`;
   return 'value' in fields ? undefined : 'a config needs the field "value"';

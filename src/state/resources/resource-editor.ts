@@ -17,7 +17,7 @@ import type {
   ResourceSource,
 } from './api.js';
 import { locateError, namesTenant } from './api/open-document.js';
-import { type Digest, type Draft, placeFaults, readSources, refuseFaults, textLengthMax } from './read-sources.js';
+import { type Digest, type Draft, toFileErrors, readSources, combineErrors, textLengthMax } from './read-sources.js';
 import { checkInCluster } from './resource-checker.js';
 import { headPath, type IsErased, type LogWrites, type ResourceLog, type Sealing } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
@@ -31,7 +31,7 @@ import {
   type StoredResource,
 } from './stored-resource.js';
 import { showResource } from './api/hide-secrets.js';
-import { type KnownText, restoreHidden } from './restore-hidden.js';
+import { type KnownYaml, restoreHidden } from './restore-hidden.js';
 import { Administrators } from './administrators.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import { choosePassword, hashPasswords, keepChosenPasswords, type PasswordChange } from './hash-passwords.js';
@@ -41,14 +41,14 @@ import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
 import { readLoginName } from '../../base/tenant-names.js';
 import type { YamlLimits } from '../../config/yaml-limits.js';
-import type { Reading } from './source-documents.js';
-import { checkTenantShares } from './tenant-documents.js';
+import type { ReadContext } from './source-documents.js';
+import { checkTenantQuotas } from './tenant-documents.js';
 import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.js';
 import { findWarnings, withBroken } from './find-broken.js';
 import { compareBefore } from './compare-before.js';
 import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.js';
-import { keepPhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.js';
+import { preservePhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.js';
 import { findLosses, isInGrace, type LossDeps, withPurges } from './find-losses.js';
 
 export interface EditorDeps extends LossDeps {
@@ -125,9 +125,9 @@ export interface EditOptions extends CommitOptions {
 export class ResourceEditor {
   readonly #deps: EditorDeps;
   /** Serializes the commits of this node. */
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   /** Serializes the parsing of long inputs. Tenants have their own queue, so that they do not delay an operator. */
-  readonly #longTexts = { ofTenants: createSerializer(), ofOperators: createSerializer() };
+  readonly #longInputQueues = { ofTenants: createSerializer(), ofOperators: createSerializer() };
   readonly #backlog = new Backlog('too many documents wait to be checked: try again when those are done');
   readonly #pause: () => Promise<void>;
   readonly #hashes: AccountHashes;
@@ -228,9 +228,9 @@ export class ResourceEditor {
           `there is no revision ${revision}: the history has ${oldest} to ${log.revision}`,
         );
       }
-      const kept = [...log.resources].filter(([id]) => !matchesFilter(id, filter));
+      const untouched = [...log.resources].filter(([id]) => !matchesFilter(id, filter));
       const restored = [...log.at(revision)].filter(([id]) => matchesFilter(id, filter));
-      return { note: `rollback to ${revision}`, next: checkSet(new Map([...kept, ...restored])) };
+      return { note: `rollback to ${revision}`, next: checkSet(new Map([...untouched, ...restored])) };
     }, options);
   }
 
@@ -259,7 +259,7 @@ export class ResourceEditor {
       next: isDue(log) ? checkSet(withoutTenant(log.resources, tenant)) : log.resources,
       isErased: (id) => ownerOf(id) === tenant,
     }));
-    await this.#inTurn(async () => this.#deleteUnused((await this.#deps.mirror.current()).headRevision));
+    await this.#serialize(async () => this.#deleteUnused((await this.#deps.mirror.current()).headRevision));
     return done;
   }
 
@@ -269,7 +269,7 @@ export class ResourceEditor {
    */
   convert(key: string): Promise<boolean> {
     const { mirror, clock, unique, dataKeys } = this.#deps;
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       const { log, headRevision } = await mirror.current();
       if (!log.isSealedWith(key)) {
         const commit = {
@@ -319,7 +319,7 @@ export class ResourceEditor {
     if (!given.some(needsSecrets)) return [given, []];
     const { log } = await this.#deps.mirror.current();
     const used: StoredResource[] = [];
-    const find = async (id: string): Promise<KnownText | undefined> => {
+    const find = async (id: string): Promise<KnownYaml | undefined> => {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
       used.push(resource);
@@ -333,7 +333,7 @@ export class ResourceEditor {
     return [sources, used];
   }
 
-  #createReading(): Reading {
+  #createReading(): ReadContext {
     const { yamlLimits: limits, clock } = this.#deps;
     return { limits, pause: this.#pause, withYaml: (text, use) => withYaml(clock, text, use) };
   }
@@ -343,12 +343,12 @@ export class ResourceEditor {
     const files = given.flatMap((one) => Object.values(one.files ?? {}));
     const size = files.reduce((sum, { base64 }) => sum + base64.length, length + 1000);
     const tenant = given[0]?.tenant;
-    const most = tenant === undefined ? waitingLengthMax.ofOperators : waitingLengthMax.ofTenant;
-    const release = this.#backlog.add(tenant ?? '', size, most);
-    const inTurn = tenant === undefined ? this.#longTexts.ofOperators : this.#longTexts.ofTenants;
+    const lengthLimit = tenant === undefined ? waitingLengthMax.ofOperators : waitingLengthMax.ofTenant;
+    const release = this.#backlog.add(tenant ?? '', size, lengthLimit);
+    const serialize = tenant === undefined ? this.#longInputQueues.ofOperators : this.#longInputQueues.ofTenants;
     const prepare = (): Promise<Edit> => this.#prepareNow(given, isApplied);
     try {
-      return await (length <= shortLengthMax ? prepare() : inTurn(prepare));
+      return await (length <= shortLengthMax ? prepare() : serialize(prepare));
     } finally {
       release();
     }
@@ -363,7 +363,7 @@ export class ResourceEditor {
     for (const one of restored) sources.push(await hashPasswords(one, seen, passwords, reading));
     return amend(await this.#check(sources, used, isApplied), (drafts, now) => [
       ...keepChosenPasswords(drafts, seen, now),
-      ...keepPhases(drafts, now),
+      ...preservePhases(drafts, now),
     ]);
   }
 
@@ -383,10 +383,10 @@ export class ResourceEditor {
     for (const [id, draft] of drafts) {
       const verdict = verdicts.get(id);
       const needs = verdict === undefined ? (known.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
-      faults.push(...placeFaults(draft, verdict?.faults ?? []));
+      faults.push(...toFileErrors(draft, verdict?.faults ?? []));
       checked.set(id, { ...draft.resource, needs });
     }
-    if (faults.length > 0) throw refuseFaults(faults);
+    if (faults.length > 0) throw combineErrors(faults);
     if (sources.some(({ tenant }) => tenant !== undefined)) await this.#hashes.refuseCostly(changed, known);
     if (changed.some(({ id }) => kindOf(id) === 'tenant')) {
       const added = findNewTenants(changed, (await this.#deps.mirror.current()).log.resources);
@@ -396,8 +396,8 @@ export class ResourceEditor {
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
     return (log) => {
       // Without this check, a password that somebody has just changed would be reverted.
-      const late = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
-      if (late !== undefined) throw new ClusterError('conflict', `${late.id} has just been changed: try again`);
+      const modified = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
+      if (modified !== undefined) throw new ClusterError('conflict', `${modified.id} has just been changed: try again`);
       return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts), given: [...checked.values()] };
     };
   }
@@ -417,7 +417,7 @@ export class ResourceEditor {
    * as for the removal of a tenant.
    */
   async #commit(edit: Edit, options?: EditOptions): Promise<ResourceCommit> {
-    const { revision, changes, next, given } = await this.#inTurn(() => this.#commitAlone(edit, options));
+    const { revision, changes, next, given } = await this.#serialize(() => this.#commitWithRetries(edit, options));
     const warnings = await findWarnings(this.#deps, given, next);
     return {
       revision,
@@ -427,7 +427,7 @@ export class ResourceEditor {
     };
   }
 
-  async #commitAlone(
+  async #commitWithRetries(
     edit: Edit,
     options: EditOptions | undefined,
   ): Promise<ResourceCommit & Required<Pick<ReturnType<Edit>, 'next' | 'given'>>> {
@@ -529,7 +529,7 @@ function compare(known: ResourceSet, next: ResourceSet): readonly ResourceChange
 
 /** Throws if a dependency is missing or cyclic, or if the resources exceed a limit. */
 function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = new Map()): ResourceSet {
-  const faults: ResourceFault[] = [];
+  const errors: ResourceFault[] = [];
   let locatedLength = 0;
   const report = (id: string, message: string): void => {
     const draft = drafts.get(id);
@@ -537,7 +537,7 @@ function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = n
     const source = sourceOf(draft.resource);
     locatedLength += source.length;
     const found = locatedLength <= locatedLengthMax ? locateError(source, message) : [{ line: 1, column: 1, message }];
-    faults.push(...placeFaults(draft, found));
+    errors.push(...toFileErrors(draft, found));
   };
   let length = 0;
   for (const resource of resources.values()) {
@@ -548,8 +548,8 @@ function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = n
   sortByNeeds(resources, (ids) =>
     report(ids.find((id) => drafts.has(id)) ?? ids[0] ?? '', `needs itself: ${ids.join(' > ')}`),
   );
-  if (faults.length > 0) throw refuseFaults(faults);
-  checkTenantShares(resources);
+  if (errors.length > 0) throw combineErrors(errors);
+  checkTenantQuotas(resources);
   if (resources.size <= resourcesMax && length <= lengthMax) return resources;
   const limit = `a cluster takes ${resourcesMax} resources with ${lengthMax} characters`;
   throw new ClusterError('too-large', `${limit}; these would be ${resources.size} with ${length}`);

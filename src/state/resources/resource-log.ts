@@ -23,14 +23,14 @@ export interface LogCommit {
 }
 
 /** Refers to the keys that hold the JSON of a commit. The id begins with the revision for which they were written. */
-interface CommitName {
+interface CommitRef {
   readonly id: string;
   readonly parts: number;
   /** The id of the data key, if the JSON is encrypted. */
   readonly key?: string | undefined;
 }
 
-interface NamedCommit extends CommitName {
+interface NamedCommit extends CommitRef {
   readonly commit: LogCommit;
 }
 
@@ -106,7 +106,7 @@ export class ResourceLog {
     if (text === undefined) return new ResourceLog();
     const known = new Map(this.#named.map((named) => [named.id, named]));
     try {
-      const head: { format: number; commits: readonly CommitName[] } = JSON.parse(text);
+      const head: { format: number; commits: readonly CommitRef[] } = JSON.parse(text);
       if (head.format > format) {
         throw new ClusterError(
           'incompatible',
@@ -116,8 +116,8 @@ export class ResourceLog {
       return new ResourceLog(head.commits.map((name) => known.get(name.id) ?? readCommit(name, keys, dataKeys)));
     } catch (cause) {
       if (cause instanceof ClusterError) throw cause;
-      const todo = `restore them, or delete ${headPath} and apply all files again`;
-      throw new ClusterError('damaged', `the keys below ${resourceRoot} cannot be read: ${todo}`, { cause });
+      const advice = `restore them, or delete ${headPath} and apply all files again`;
+      throw new ClusterError('damaged', `the keys below ${resourceRoot} cannot be read: ${advice}`, { cause });
     }
   }
 
@@ -132,18 +132,18 @@ export class ResourceLog {
    */
   append(commit: LogCommit, unique: string, sealing?: Sealing, isErased: IsErased = () => false): LogWrites {
     const parts: [string, string][] = [];
-    const store = (id: string, stored: LogCommit): CommitName => {
+    const store = (id: string, stored: LogCommit): CommitRef => {
       const json = JSON.stringify(stored);
-      const texts = cut(sealing?.keys.seal(sealing.key, json, placeOf(id)) ?? json);
-      for (const [index, text] of texts.entries()) parts.push([partPath(id, index), text]);
-      return { id, parts: texts.length, key: sealing?.key };
+      const chunks = splitIntoParts(sealing?.keys.seal(sealing.key, json, placeOf(id)) ?? json);
+      for (const [index, text] of chunks.entries()) parts.push([partPath(id, index), text]);
+      return { id, parts: chunks.length, key: sealing?.key };
     };
     const id = `${commit.revision}-${unique}`;
     const merged = this.#countMerged();
-    const commits = this.#named.slice(merged).map(({ commit: stored, ...name }, index): CommitName => {
-      const kept = eraseFrom(stored, isErased);
-      const isSame = kept === stored && (sealing?.isForAll !== true || name.key === sealing.key);
-      return isSame ? name : store(`${id}-${index}`, kept);
+    const commits = this.#named.slice(merged).map(({ commit: stored, ...name }, index): CommitRef => {
+      const remaining = eraseFrom(stored, isErased);
+      const isSame = remaining === stored && (sealing?.isForAll !== true || name.key === sealing.key);
+      return isSame ? name : store(`${id}-${index}`, remaining);
     });
     const last = this.commits[merged - 1];
     if (last !== undefined) {
@@ -213,7 +213,7 @@ function placeOf(id: string): string {
 }
 
 function readCommit(
-  { id, parts, key }: CommitName,
+  { id, parts, key }: CommitRef,
   keys: ReadonlyMap<string, string>,
   dataKeys?: Pick<DataKeys, 'open'>,
 ): NamedCommit {
@@ -231,7 +231,7 @@ function readCommit(
   };
 }
 
-function cut(text: string): readonly string[] {
+function splitIntoParts(text: string): readonly string[] {
   const parts: string[] = [];
   for (let start = 0; start < text.length;) {
     // Do not split a surrogate pair.

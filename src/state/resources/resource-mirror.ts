@@ -21,7 +21,7 @@ export interface MirrorDeps {
 }
 
 /** How long a starting node waits for the registry before it uses the resources stored on its disk. */
-const firstAnswerMs = 3000;
+const firstResponseMs = 3000;
 const catchUpMs = 10_000;
 const watchAgainMs = 1000;
 const saveAgainMs = 2000;
@@ -36,9 +36,9 @@ export class ResourceMirror {
   readonly #deps: MirrorDeps;
   readonly #keys = new Map<string, string>();
   #log = new ResourceLog();
-  #fault: ClusterError | undefined;
+  #error: ClusterError | undefined;
   /** The registry revision that `#keys` reflects, or -1 before the first event of the watch. */
-  #seen = -1;
+  #seenRevision = -1;
   /** The registry revision of the head key, or 0 if it does not exist. Writes are conditional on it. */
   #headRevision = 0;
   #stopWatch: (() => void) | undefined;
@@ -56,7 +56,7 @@ export class ResourceMirror {
 
   /** The error because of which `log` may be stale. */
   get fault(): ClusterError | undefined {
-    return this.#fault;
+    return this.#error;
   }
 
   /** Resolves when the registry has responded, or when the resources stored on disk are in use instead. */
@@ -65,11 +65,11 @@ export class ResourceMirror {
     this.#watch();
     await waitUntil(
       clock,
-      firstAnswerMs,
-      () => this.#seen >= 0 || this.#isStopped,
-      (look) => this.changes.add(look),
+      firstResponseMs,
+      () => this.#seenRevision >= 0 || this.#isStopped,
+      (check) => this.changes.add(check),
     );
-    if (this.#seen >= 0 || this.#isStopped) return;
+    if (this.#seenRevision >= 0 || this.#isStopped) return;
     for (const [path, value] of store?.table(resourcesTable).entries() ?? []) this.#keys.set(path, bytesToText(value));
     this.#read();
     logger.info('the registry does not answer yet: this node starts with the resources that it has', {
@@ -87,10 +87,10 @@ export class ResourceMirror {
     const isCurrent = await waitUntil(
       clock,
       catchUpMs,
-      () => this.#seen >= revision,
-      (look) => this.changes.add(look),
+      () => this.#seenRevision >= revision,
+      (check) => this.changes.add(check),
     );
-    if (this.#fault !== undefined) throw this.#fault;
+    if (this.#error !== undefined) throw this.#error;
     if (!isCurrent) throw new ClusterError('unavailable', 'this node has not read the newest resources yet: try again');
     return { log: this.#log, headRevision: this.#headRevision };
   }
@@ -101,13 +101,13 @@ export class ResourceMirror {
    */
   async isSealedWith(key: string): Promise<boolean> {
     await this.#saving;
-    if (this.#fault !== undefined) throw this.#fault;
-    return this.#seen >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
+    if (this.#error !== undefined) throw this.#error;
+    return this.#seenRevision >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
   }
 
   /** Returns the registry keys that are safe to delete, or none while the log may be stale. */
   findUnused(): string[] {
-    return this.#fault === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
+    return this.#error === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
   }
 
   async stop(): Promise<void> {
@@ -121,7 +121,7 @@ export class ResourceMirror {
   #watch(): void {
     const { registry, clock } = this.#deps;
     const watch = registry.watch(resourceRoot).subscribe({
-      next: (event) => this.#take(event),
+      next: (event) => this.#applyEvent(event),
       error: (error: unknown) => {
         this.#fail(explainAbsence(error));
         this.#stopWatch = clock.setTimer(after(clock.now(), watchAgainMs), () => this.#watch());
@@ -130,7 +130,7 @@ export class ResourceMirror {
     if (!watch.closed) this.#stopWatch = () => watch.unsubscribe();
   }
 
-  #take(event: RegistryEvent): void {
+  #applyEvent(event: RegistryEvent): void {
     const isSnapshot = event.type === 'snapshot';
     if (isSnapshot) {
       this.#keys.clear();
@@ -142,12 +142,12 @@ export class ResourceMirror {
       else this.#keys.delete(change.path);
       if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
     }
-    this.#seen = event.revision;
+    this.#seenRevision = event.revision;
     // A deleted part may contain plain-text secrets, so remove it from the disk immediately.
     const matters = changes.some((change) => change.path === headPath || !('value' in change));
-    if (!isSnapshot && this.#fault === undefined && !matters) return;
+    if (!isSnapshot && this.#error === undefined && !matters) return;
     this.#read();
-    if (this.#fault === undefined) this.#save(new Map(this.#keys), true);
+    if (this.#error === undefined) this.#save(new Map(this.#keys), true);
   }
 
   /** Saves the keys to disk, and retries until that succeeds or newer keys supersede them. */
@@ -175,7 +175,7 @@ export class ResourceMirror {
         });
       }
       this.#log = log;
-      this.#fault = undefined;
+      this.#error = undefined;
     } catch (error) {
       this.#fail(error);
     }
@@ -183,10 +183,10 @@ export class ResourceMirror {
   }
 
   #fail(error: unknown): void {
-    if (this.#fault === undefined) {
+    if (this.#error === undefined) {
       this.#deps.logger.error('resources cannot be read; those already running continue', { error });
     }
-    this.#fault = ClusterError.from(error, 'internal');
+    this.#error = ClusterError.from(error, 'internal');
   }
 }
 

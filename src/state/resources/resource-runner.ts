@@ -153,15 +153,15 @@ export class ResourceRunner {
   #plan(resources: ResourceSet): readonly LocalResource[] {
     const { self, clock, logger, findKind, forgotten } = this.#deps;
     const deps = { clock, logger, forgotten, onLate: () => void this.refresh() };
-    const wanted: [string, LocalResource][] = [];
+    const selected: [string, LocalResource][] = [];
     for (const [id, resource] of resources) {
       if (!isSelected(resource, self)) continue;
       const local = this.#locals.get(id) ?? new LocalResource(deps, resource);
       const kind = findKind(id);
       local.setDesired(this.#deps.isIsolated === true && kind?.stage === 'listener' ? undefined : kind, resource);
-      wanted.push([id, local]);
+      selected.push([id, local]);
     }
-    const sorted = sortByNeeds(new Map(wanted.toSorted(([, left], [, right]) => stageOf(left) - stageOf(right))));
+    const sorted = sortByNeeds(new Map(selected.toSorted(([, left], [, right]) => stageOf(left) - stageOf(right))));
     const removed = [...this.#locals].filter(([id]) => !sorted.has(id)).toReversed();
     for (const [, local] of removed) local.setDesired(undefined);
     this.#locals = new Map([...removed, ...sorted]);

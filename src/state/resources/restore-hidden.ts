@@ -4,11 +4,11 @@ import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
 import { readField } from '../../base/errors.js';
 import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
-import { documentsOf, type Reading } from './source-documents.js';
+import { documentsOf, type ReadContext } from './source-documents.js';
 import { toResourceId } from './tenant-documents.js';
 
 /** The YAML of a resource as it is stored, and as it is shown with its secrets hidden. */
-export interface KnownText {
+export interface KnownYaml {
   readonly stored: string;
   readonly shown: string;
 }
@@ -19,10 +19,10 @@ export interface KnownText {
  */
 export async function restoreHidden(
   source: ResourceSource,
-  find: (id: string) => Promise<KnownText | undefined>,
-  reading: Reading = {},
+  find: (id: string) => Promise<KnownYaml | undefined>,
+  reading: ReadContext = {},
 ): Promise<string> {
-  const parts: (readonly [Range, string])[] = [];
+  const replacements: (readonly [Range, string])[] = [];
   let parsed = '';
   for await (const document of documentsOf(source, reading)) {
     parsed = document.text;
@@ -36,14 +36,15 @@ export async function restoreHidden(
     for (const [path, value] of hidden) {
       const old = nodeAt(stored, toStoredPath(document, shown, path));
       const place = rangeWithTag(value, parsed);
-      if (isScalar(old) && old.tag !== '!file') parts.push([place, write(old, stored.text, parsed, place)]);
+      if (isScalar(old) && old.tag !== '!file')
+        replacements.push([place, formatValue(old, stored.text, parsed, place)]);
       await reading.pause?.();
     }
   }
-  return parts.length === 0 ? source.text : replaceRanges(parsed, parts);
+  return replacements.length === 0 ? source.text : replaceRanges(parsed, replacements);
 }
 
-async function parseFirst(text: string, { pause }: Reading): Promise<YamlDocument | undefined> {
+async function parseFirst(text: string, { pause }: ReadContext): Promise<YamlDocument | undefined> {
   for (const step of parseYamlInSlices(text)) {
     if (step !== undefined) return step;
     await pause?.();
@@ -128,7 +129,7 @@ function nodeAt(document: YamlDocument, path: FieldPath | undefined): unknown {
  * Formats a stored value as it was typed, so that reapplying unchanged YAML changes nothing. If that could mean
  * something else in its new position, it is quoted.
  */
-function write(old: Scalar, stored: string, given: string, [start, end]: Range): string {
+function formatValue(old: Scalar, stored: string, given: string, [start, end]: Range): string {
   const [from, to] = rangeOf(old, stored);
   const typed = stored.slice(from, to);
   const isSamePlace = lineBefore(stored, from) === lineBefore(given, start) && stored.charAt(to) === given.charAt(end);

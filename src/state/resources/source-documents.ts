@@ -8,7 +8,7 @@ import { tenantLimits } from './tenant-documents.js';
  * Limits and scheduling for a node that parses files from a client. A command that reads its own files needs none of
  * them.
  */
-export interface Reading {
+export interface ReadContext {
   /** The parser limits for a file without a tenant. */
   readonly limits?: YamlLimits;
   /** Yields to the event loop. */
@@ -28,18 +28,18 @@ const documentsMax = 20_000;
  */
 export async function* documentsOf(
   { file, text, tenant }: ResourceSource,
-  { limits, pause }: Reading,
+  { limits, pause }: ReadContext,
 ): AsyncGenerator<YamlDocument> {
-  const most = tenant === undefined ? documentsMax : 2 * tenantLimits.resourcesMax;
-  const within = tenant === undefined ? limits : tenantLimits.document;
+  const countMax = tenant === undefined ? documentsMax : 2 * tenantLimits.resourcesMax;
+  const parserLimits = tenant === undefined ? limits : tenantLimits.document;
   let count = 0;
-  for (const document of parseYamlInSlices(text.replaceAll('\r\n', '\n'), { file, limits: within })) {
+  for (const document of parseYamlInSlices(text.replaceAll('\r\n', '\n'), { file, limits: parserLimits })) {
     if (document === undefined) {
       await pause?.();
       continue;
     }
     count += 1;
-    if (count > most) throw new ClusterError('too-large', `${file} has more than ${most} documents`);
+    if (count > countMax) throw new ClusterError('too-large', `${file} has more than ${countMax} documents`);
     await pause?.();
     yield document;
     await pause?.();

@@ -83,9 +83,9 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
  * Whether the fields use a variable in a form that older nodes would take for the literal secret. A config has no
  * secrets.
  */
-export function namesVariables(id: string, texts: unknown): boolean {
+export function namesVariables(id: string, rawFields: unknown): boolean {
   const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
-  return kindOf(id) !== 'config' && forms.test(JSON.stringify(texts));
+  return kindOf(id) !== 'config' && forms.test(JSON.stringify(rawFields));
 }
 
 /**

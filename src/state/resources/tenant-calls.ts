@@ -71,8 +71,8 @@ function findOwnReport(
   );
   const has = (state: string): boolean => resources.some((one) => one.state === state && one.running !== true);
   const state = (['starting', 'failed'] as const).find(has) ?? 'ready';
-  const concerns = ofAll
-    .filter((concern) => concern.tenant === tenant)
+  const warnings = ofAll
+    .filter((warning) => warning.tenant === tenant)
     .map(({ kind, subject, message, remedy, sinceMs }) => {
       return {
         kind,
@@ -83,7 +83,7 @@ function findOwnReport(
       };
     });
   const report = { node, state, revision: 0, parts: [], resources } as const;
-  if (concerns.length > 0) return { ...report, concerns };
+  if (warnings.length > 0) return { ...report, concerns: warnings };
   return resources.length === 0 ? undefined : report;
 }
 

@@ -27,22 +27,23 @@ export interface DocumentNames {
 }
 
 /**
- * Returns the id of a document. If the source has a tenant (`ofSource`), all of its documents belong to that tenant.
+ * Returns the id of a document. If the source has a tenant (`sourceTenant`), all of its documents belong to that tenant.
  */
-export function toResourceId({ kind, name, tenant: named }: DocumentNames, ofSource: string | undefined): string {
-  const tenant = ofSource ?? (tenantKinds.has(kind) && typeof named === 'string' ? named : undefined);
+export function toResourceId({ kind, name, tenant: named }: DocumentNames, sourceTenant: string | undefined): string {
+  const tenant = sourceTenant ?? (tenantKinds.has(kind) && typeof named === 'string' ? named : undefined);
   // A kind with a slash is rejected later. Until then it must not yield the id of somebody else's resource.
   return `${kind.replaceAll('/', '')}/${toClusterName(tenant, name)}`;
 }
 
 /** Throws `invalid-options` if a document claims a kind, a name or a tenant that it cannot have. */
-export function checkTenant({ kind, name, tenant }: DocumentNames, ofSource: string | undefined): void {
-  if (ofSource !== undefined && !tenantKinds.has(kind)) {
+export function checkTenant({ kind, name, tenant }: DocumentNames, sourceTenant: string | undefined): void {
+  if (sourceTenant !== undefined && !tenantKinds.has(kind)) {
     throw optionError('kind', `give a kind that a tenant can have: ${[...tenantKinds].join(', ')}`, kind);
   }
   if (findTenant(name) !== undefined) throw optionError('name', 'give a name that does not begin with tenant--', name);
   if (tenant === undefined || !tenantKinds.has(kind)) return;
-  if (ofSource !== undefined && tenant !== ofSource) throw optionError('tenant', `give ${ofSource}, or none`, tenant);
+  if (sourceTenant !== undefined && tenant !== sourceTenant)
+    throw optionError('tenant', `give ${sourceTenant}, or none`, tenant);
   if (typeof tenant !== 'string' || !tenantName.pattern.test(tenant)) {
     throw optionError('tenant', `give ${tenantName.expected}`, tenant);
   }
@@ -79,7 +80,7 @@ export function checkTenantSources(sources: readonly { readonly text: string }[]
 }
 
 /** Throws `too-large` if a tenant would exceed its quota of resources. */
-export function checkTenantShares(resources: ResourceSet): void {
+export function checkTenantQuotas(resources: ResourceSet): void {
   const shares = new Map<string, { count: number; length: number; histories: number; receivers: number }>();
   for (const resource of resources.values()) {
     const tenant = tenantOf(resource.id);

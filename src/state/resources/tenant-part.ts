@@ -5,7 +5,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { auditOf } from '../../host/node-audit.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { registry } from '../registry/feature.js';
-import { tokenFolder } from './api/token-folder.js';
+import { tokensPath } from './api/token-folder.js';
 import { ledgerOf } from './tenants/usage-ledger.js';
 
 /**
@@ -22,7 +22,7 @@ export function extend(host: FeatureHost): TenantPart {
       for (const row of ledger.read(tenant)) search.shared('days of usage', tenant, () => ledger.remove(row));
     });
     const keys = host.api(registry);
-    await visitInTurns(host.parts.clock, (await keys.list(tokenFolder)).entries, ({ path, value }) =>
+    await visitInTurns(host.parts.clock, (await keys.list(tokensPath)).entries, ({ path, value }) =>
       search.shared('API tokens', findOwner(value), () => keys.delete(path)),
     );
   };

@@ -24,16 +24,16 @@ export const secretsTable = 'secrets';
  * How long the keys of a departed member still count, if it ever had a link. The member may only be restarting or
  * partitioned.
  */
-export const absenceMs = 3_600_000;
+export const departedGraceMs = 3_600_000;
 const membersMax = 10_000;
 
-const plainText =
+const plainTextWarning =
   'resources or secrets of devices are stored as plain text although this node has a data key, because some members lack it, or their key is not known: give all nodes the same dataKey, and check their links';
 
 type Announced = 'keys' | 'converted' | 'used';
 
 /** What this node knows about the data keys of one member. */
-interface Seen {
+interface MemberKeys {
   readonly epoch: number;
   /** The member's key ids; empty if it has none. `undefined` until it has had a link or has gossiped a key. */
   readonly ids: readonly string[] | undefined;
@@ -62,10 +62,10 @@ export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
   /** The ids of this node's keys, the current one first. */
   readonly #ids: readonly string[];
-  readonly #seen = new BoundedMap<string, Seen>(membersMax);
+  readonly #members = new BoundedMap<string, MemberKeys>(membersMax);
   /** The id of each member's current key, as a number. Encrypted gossip delivers it even without a link. */
   readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
   #used: string | undefined;
@@ -83,7 +83,7 @@ export class KeyAgreement implements KeyChoice {
     const stored = host.storage?.state.table(secretsTable).get('used');
     this.#isUsedStored = stored !== undefined;
     this.#used = stored && bytesToText(stored);
-    this.#faults = new WarningLog(host.parts.clock, host.parts.logger);
+    this.#errorLog = new WarningLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
     // Gossip the key id only if gossip is encrypted. Otherwise an eavesdropper could test guesses of the key against
@@ -109,7 +109,7 @@ export class KeyAgreement implements KeyChoice {
       this.#used ??
       [...this.#read('used').values()].find((id) => id !== undefined) ??
       this.#findCompletedKey(members);
-    if (key === undefined) this.#faults.warn(plainText, '', { ...this.findOthers() });
+    if (key === undefined) this.#errorLog.warn(plainTextWarning, '', { ...this.findOthers() });
     return key;
   }
 
@@ -159,26 +159,28 @@ export class KeyAgreement implements KeyChoice {
    * Returns the key of the last completed conversion, unless a member that has had a link does not have it. Such a
    * member may need to decrypt the value.
    */
-  #findCompletedKey(members: ReadonlyMap<string, Seen['ids']>): string | undefined {
+  #findCompletedKey(members: ReadonlyMap<string, MemberKeys['ids']>): string | undefined {
     const key = this.#ids.find((id) => id === this.#completed);
     if (key === undefined) return undefined;
-    const isMissed = [...members].some(([name, ids]) => this.#seen.get(name)?.wasLinked && !ids?.includes(key));
-    return isMissed ? undefined : key;
+    const isMissingOnMember = [...members].some(
+      ([name, ids]) => this.#members.get(name)?.wasLinked && !ids?.includes(key),
+    );
+    return isMissingOnMember ? undefined : key;
   }
 
-  #keysOfMembers(): ReadonlyMap<string, Seen['ids']> {
+  #keysOfMembers(): ReadonlyMap<string, MemberKeys['ids']> {
     const { membership, links } = this.#host.clusterParts;
     const atMs = this.#host.parts.clock.now();
     const announced = this.#read('keys');
     for (const { name, epoch } of membership.members()) {
-      const before = this.#seen.get(name);
+      const before = this.#members.get(name);
       const isLinked = links.findLink(name)?.peer.epoch === epoch;
       const ids =
-        announced.get(name)?.split(',') ?? this.#findEarlierKeys(name, epoch) ?? (isLinked ? [] : before?.ids);
-      this.#seen.set(name, { epoch, ids, wasLinked: isLinked || before?.wasLinked === true, atMs });
+        announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : before?.ids);
+      this.#members.set(name, { epoch, ids, wasLinked: isLinked || before?.wasLinked === true, atMs });
     }
-    const counting = [...this.#seen].filter(
-      ([name, seen]) => announced.has(name) || (seen.wasLinked && atMs - seen.atMs < absenceMs),
+    const counting = [...this.#members].filter(
+      ([name, seen]) => announced.has(name) || (seen.wasLinked && atMs - seen.atMs < departedGraceMs),
     );
     return new Map(counting.map(([name, { ids }]) => [name, ids]));
   }
@@ -187,8 +189,8 @@ export class KeyAgreement implements KeyChoice {
    * Returns the last known or gossiped key ids of a member whose announcement has not arrived yet, or was withdrawn
    * because it is stopping. A member's keys change only with its epoch.
    */
-  #findEarlierKeys(name: string, epoch: number): Seen['ids'] {
-    const seen = this.#seen.get(name);
+  #findLastKnownKeys(name: string, epoch: number): MemberKeys['ids'] {
+    const seen = this.#members.get(name);
     const gossiped = this.#gossiped.get(name);
     const ids = seen?.epoch === epoch && seen.ids?.length ? seen.ids : undefined;
     if (gossiped?.epoch !== epoch) return ids;

@@ -27,9 +27,9 @@ const roundMs = 2000;
  * discovered the others yet.
  */
 const settleMs = 30_000;
-const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
-const notErased: Obstacle = ['their old values have not been erased from the disk yet', wait];
-const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
+const waitRemedy = 'wait, and keep the earlier data keys until this is gone on all nodes';
+const notErased: Obstacle = ['their old values have not been erased from the disk yet', waitRemedy];
+const repairLinksRemedy = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /**
  * Re-encrypts the secrets that are plain text or use an older key, and then erases their old values from this node's
@@ -72,8 +72,8 @@ export class SecretConverter {
    * True if the previous round had an obstacle that needs an operator. One such round alone may be caused by a member
    * that is just starting.
    */
-  #hadFault = false;
-  #clearConcern: (() => void) | undefined;
+  #neededOperator = false;
+  #clearWarning: (() => void) | undefined;
 
   constructor(host: FeatureHost, parts: ConverterParts) {
     this.#host = host;
@@ -88,7 +88,7 @@ export class SecretConverter {
     if (this.#erased !== undefined) parts.agreement.onCompleted(this.#erased);
     parts.keys.isNew = this.#erased !== parts.key;
     this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
-    this.#report(['this node has not looked at its secrets yet', wait]);
+    this.#report(['this node has not looked at its secrets yet', waitRemedy]);
     parts.keys.oldValues.add(() => this.#onOldValue());
   }
 
@@ -103,7 +103,7 @@ export class SecretConverter {
   #onOldValue(): void {
     if (!this.#isClean) return;
     this.#isClean = false;
-    this.#report([`they are being encrypted with the data key ${this.#parts.key}`, wait]);
+    this.#report([`they are being encrypted with the data key ${this.#parts.key}`, waitRemedy]);
   }
 
   async #run(): Promise<void> {
@@ -125,7 +125,7 @@ export class SecretConverter {
     this.#wasConverted = false;
     agreement.store();
     const others = agreement.findOthers();
-    if (others.different.length > 0 && this.#hadFault) this.#isClean = false;
+    if (others.different.length > 0 && this.#neededOperator) this.#isClean = false;
     const disagreement = findDisagreement(key, others);
     if (disagreement !== undefined) {
       this.#agreedAt = undefined;
@@ -135,7 +135,7 @@ export class SecretConverter {
     const now = this.#host.parts.clock.now();
     this.#agreedAt ??= now;
     const isSettled = now - this.#agreedAt >= settleMs;
-    if (!(await this.#convert(isSettled))) return [this.#describeWork(), wait];
+    if (!(await this.#convert(isSettled))) return [this.#describeWork(), waitRemedy];
     const marks = agreement.readConverted();
     const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
     if (late.length > 0) return this.#explainLate(late);
@@ -168,8 +168,11 @@ export class SecretConverter {
     const { key } = this.#parts;
     const { links } = this.#host.clusterParts;
     const unlinked = late.filter((name) => name !== this.#host.name && links.findLink(name) === undefined);
-    if (unlinked.length === 0) return [`${this.#describeWork()} by ${late.join(', ')}`, wait];
-    return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, mendLinks];
+    if (unlinked.length === 0) return [`${this.#describeWork()} by ${late.join(', ')}`, waitRemedy];
+    return [
+      `it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`,
+      repairLinksRemedy,
+    ];
   }
 
   /**
@@ -207,15 +210,18 @@ export class SecretConverter {
   #report(obstacle: Obstacle | undefined): void {
     const { metrics } = this.#host.parts;
     secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
-    const isFault = obstacle !== undefined && obstacle[1] !== wait;
-    const isQuiet = this.#isClean && !(isFault && this.#hadFault);
-    this.#hadFault = isFault;
+    const needsOperator = obstacle !== undefined && obstacle[1] !== waitRemedy;
+    const isQuiet = this.#isClean && !(needsOperator && this.#neededOperator);
+    this.#neededOperator = needsOperator;
     if (obstacle === undefined) this.#isClean = this.#parts.keys.ids.length === 1;
-    if (obstacle === undefined || isQuiet) return this.#clearConcern?.();
-    const [message, usual] = obstacle;
-    const remedy = usual === wait && this.#parts.keys.ids.length === 1 ? 'wait until this is gone on all nodes' : usual;
+    if (obstacle === undefined || isQuiet) return this.#clearWarning?.();
+    const [message, defaultRemedy] = obstacle;
+    const remedy =
+      defaultRemedy === waitRemedy && this.#parts.keys.ids.length === 1
+        ? 'wait until this is gone on all nodes'
+        : defaultRemedy;
     const subject = `secrets of node ${this.#host.name}`;
-    this.#clearConcern = healthOf(this.#host).raise({ check: 'secrets', kind: 'at-risk', subject, message, remedy });
+    this.#clearWarning = healthOf(this.#host).raise({ check: 'secrets', kind: 'at-risk', subject, message, remedy });
   }
 }
 
@@ -226,5 +232,5 @@ function findDisagreement(key: string, { different, unknown }: OtherMembers): Ob
     return [`${start}, which is not that of ${different.join(', ')}`, remedy];
   }
   if (unknown.length === 0) return undefined;
-  return [`${start}, because the key of ${unknown.join(', ')} is not known`, mendLinks];
+  return [`${start}, because the key of ${unknown.join(', ')} is not known`, repairLinksRemedy];
 }

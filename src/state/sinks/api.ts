@@ -138,21 +138,21 @@ export interface Sinks extends DurablePublisher {
    * Like `keep`, for the output of a rule, which nobody would resend. Waits for the sinks without a deadline. Throws
    * like `publish`.
    */
-  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
+  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): DurableOutput;
 }
 
 /**
  * Callbacks for the result of one attempt to deliver an event to a sink. They are called only after the call that
  * started the attempt has returned, and never throw.
  */
-export interface SinkAnswer {
+export interface DeliveryCallbacks {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** An event to append to a stream. */
 export interface StreamDelivery {
-  readonly event: KeptEvent;
+  readonly event: SinkEvent;
   /**
    * Cache of the encoded value, shared by all streams that get the same value. The first stream to encode it sets
    * `bytes`.
@@ -166,7 +166,7 @@ export interface ServedStreams {
    * Appends an event to a stream. `isOnBeat` is true under load, when the event has already waited to be batched with
    * others.
    */
-  append(stream: string, delivery: StreamDelivery, isOnBeat: boolean, answer: SinkAnswer): void;
+  append(stream: string, delivery: StreamDelivery, isOnBeat: boolean, callbacks: DeliveryCallbacks): void;
   /** Returns the last known leader and followers of a stream, including offline ones. */
   replicasOf(stream: string): readonly string[];
   /**
@@ -181,7 +181,7 @@ export interface BacklogStreams {
   has(stream: string): boolean;
   define(stream: string): Promise<void>;
   remove(stream: string): Promise<void>;
-  append(stream: string, event: KeptEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
+  append(stream: string, event: SinkEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
   /** Returns true if this node leads the stream. `isFull` and `read` work only on the leader. */
   isLeader(stream: string): boolean;
   /** Returns the non-empty backlog streams that this node leads. */
@@ -201,12 +201,12 @@ export interface BacklogBatch {
 }
 
 /** An event in a backlog. Its key selects the node of the sink that receives it. */
-export interface BacklogEvent extends KeptEvent {
+export interface BacklogEvent extends SinkEvent {
   readonly key: string | undefined;
 }
 
 /** The result of `keepOutput`. */
-export interface KeptOutput {
+export interface DurableOutput {
   readonly reached: number;
   /** Resolves with `retry` only if the node stops. */
   readonly outcome: Promise<KeepOutcome>;
@@ -279,11 +279,11 @@ export interface SinkClaim extends Sink {
    * `isOwn` is true if this node generated the id and has not sent the event anywhere before, so no duplicate can
    * follow a success.
    */
-  readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
+  readonly take?: (event: SinkEvent, isOwn?: boolean) => Promise<unknown> | undefined;
 }
 
 /** An event that is delivered to a sink. */
-export interface KeptEvent extends Omit<BusEvent, 'captures'> {
+export interface SinkEvent extends Omit<BusEvent, 'captures'> {
   /** The id for deduplication. It is the same in every retry, and unique across clusters. */
   readonly id: string;
   /** The wall-clock time at which the event was stored in a backlog, if it comes from one. */

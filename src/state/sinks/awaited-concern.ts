@@ -1,6 +1,6 @@
 import type { Concern } from '../../host/concerns.js';
 import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
-import type { Silence } from './sink-queue.js';
+import type { StuckDiagnosis } from './sink-queue.js';
 
 const namesMax = 5;
 
@@ -8,7 +8,7 @@ const namesMax = 5;
  * Returns the warning about _awaited_ sinks, which existed in a lost registry and have not been started since. Returns
  * `undefined` if there are none.
  */
-export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefined {
+export function findAwaitedWarning(sinks: Iterable<SinkEntry>): Concern | undefined {
   const awaited = [...sinks].filter(({ isAwaited }) => isAwaited === true);
   const [first] = awaited;
   if (first === undefined) return undefined;
@@ -26,11 +26,11 @@ export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefi
  * Returns the cause and the remedy for a sink that accepts no events. `nodes` are the nodes that run it or store its
  * data. The remedy never suggests deleting the sink while one of them is a member, unless the sink is awaited.
  */
-export function explainSilence(
+export function explainStuckSink(
   sink: SinkEntry,
   nodes: readonly string[],
   isMember: (node: string) => boolean,
-): Silence {
+): StuckDiagnosis {
   const running = nodes.filter(isMember);
   if (running.length === 0 || sink.isAwaited === true) {
     return { cause: 'it is away', remedy: toRemedy(sink), isAway: true, nodes };

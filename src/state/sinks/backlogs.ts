@@ -8,8 +8,8 @@ import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.js';
 import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.js';
 import { backlogPath, type BacklogState, sinksRoot } from './sink-entry.js';
 import type { SinkList } from './sink-list.js';
-import type { Delivery, Silence } from './sink-queue.js';
-import type { LeftEvents } from './sinks-contract.js';
+import type { Delivery, StuckDiagnosis } from './sink-queue.js';
+import type { UnacceptedEvents } from './sinks-contract.js';
 
 export interface BacklogsDeps {
   readonly registry: () => Pick<Registry, 'commit'>;
@@ -26,8 +26,8 @@ export interface BacklogsDeps {
    */
   readonly isKnownToAll: () => boolean;
   /** Delivers events to the nodes of a sink, and resolves with those that were not accepted. Never rejects. */
-  readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<LeftEvents>;
-  readonly explain: (id: string) => Silence | undefined;
+  readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<UnacceptedEvents>;
+  readonly explain: (id: string) => StuckDiagnosis | undefined;
 }
 
 /** The state that the leader of a backlog stream holds while it drains the backlog. */
@@ -61,7 +61,7 @@ const roundMs = 1000;
 /** Minimum time that a new backlog stays open, so that the nodes can append their queued events. */
 const openMinMs = 2000;
 /** Delay between two attempts to open a backlog. A stuck queue requests one on every tick. */
-const openAgainMs = 1000;
+const openRetryMs = 1000;
 /**
  * The initial batch size, also used while the sink is stuck. A rule forwards this many events to a slot of its state in
  * one call, so they stay in order even if it rejects some.
@@ -114,7 +114,7 @@ export class Backlogs {
       .define(stream)
       .then(() => (list.backlogs.has(id) ? undefined : this.#write(id, 'opening', 0)))
       .catch((error: unknown) => logger.debug('a backlog could not begin', { taker: id, error }))
-      .then(() => sleep(clock, openAgainMs))
+      .then(() => sleep(clock, openRetryMs))
       .then(() => this.#opening.delete(id));
   }
 
@@ -141,14 +141,14 @@ export class Backlogs {
   }
 
   /**
-   * Advances all backlogs. With `findsStray`, also reopens backlog streams that have records but no registry key, as
+   * Advances all backlogs. With `includeOrphans`, also reopens backlog streams that have records but no registry key, as
    * after the loss of the registry.
    */
-  tick(findsStray: boolean): void {
+  tick(includeOrphans: boolean): void {
     const { list, streams, logger } = this.#deps;
     if (!list.isFresh) return;
-    const stray = findsStray ? streams.listWaiting().flatMap((stream) => backlogToSinkId(stream) ?? []) : [];
-    for (const id of stray) this.open(id);
+    const orphans = includeOrphans ? streams.listWaiting().flatMap((stream) => backlogToSinkId(stream) ?? []) : [];
+    for (const id of orphans) this.open(id);
     for (const [id, drain] of this.#drains) {
       if (list.backlogs.has(id) && streams.isLeader(sinkIdToBacklog(id))) continue;
       drain.clearWarning?.();
@@ -309,6 +309,6 @@ export class Backlogs {
 }
 
 /** Returns the result of a batch delivery in which all events failed with the same error. */
-export function leaveAll(events: readonly unknown[], error: unknown): LeftEvents {
+export function failAll(events: readonly unknown[], error: unknown): UnacceptedEvents {
   return { indexes: [...events.keys()], cause: withoutCode(errorText(error)) };
 }

@@ -67,7 +67,7 @@ export class Beat {
   /** The open events of the current period. */
   #open = new OpenEvents(-Infinity);
   /** The open events of the previous period. */
-  #earlier = this.#open;
+  #previous = this.#open;
   /** Number of events that began in the current event loop turn. */
   #countInTurn = 0;
   /** Number of events held since the last flush. */
@@ -104,13 +104,13 @@ export class Beat {
     const now = this.#clock.now();
     this.#clock.afterTurn(this.#endTurn);
     if (!this.#isOn && now - this.#open.sinceMs >= periodMs) this.#beginPeriod(now);
-    const earlierCount = now - this.#earlier.sinceMs < 2 * periodMs ? this.#earlier.count : 0;
-    if (!this.#isOn && this.#open.count + earlierCount > 0) this.#plan();
+    const previousCount = now - this.#previous.sinceMs < 2 * periodMs ? this.#previous.count : 0;
+    if (!this.#isOn && this.#open.count + previousCount > 0) this.#schedule();
     if (this.#isOn) this.#turnCount += 1;
   }
 
   #beginPeriod(now: number): void {
-    this.#earlier = this.#open;
+    this.#previous = this.#open;
     this.#open = new OpenEvents(now);
   }
 
@@ -123,7 +123,7 @@ export class Beat {
    * Schedules the next beat at a multiple of the interval on the wall clock, so that the batches of all nodes reach a
    * leader together and share its fsync.
    */
-  #plan(): void {
+  #schedule(): void {
     const clock = this.#clock;
     let intervalMs = beatMs;
     while (2 * intervalMs <= Math.min(this.#busyMs, beatMsMax)) intervalMs *= 2;
@@ -132,7 +132,7 @@ export class Beat {
     setSharedTimer(clock, after(clock.now(), intervalMs - (clock.wallMs() % intervalMs)), () => {
       this.#isOn = false;
       // If all events of this beat came in one turn, they would have shared a batch without waiting, so the beat ends.
-      if (this.#turnCount > 1) this.#plan();
+      if (this.#turnCount > 1) this.#schedule();
       this.#turnCount = 0;
       this.#runAll();
     });

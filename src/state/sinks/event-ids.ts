@@ -8,9 +8,9 @@ export class EventIds {
   readonly #secrets: NodeEnvironment['secrets'];
   #count = 0;
 
-  /** `life` must be unique for each start of each node. */
-  constructor(life: string, secrets: NodeEnvironment['secrets']) {
-    this.#prefix = `${life}-`;
+  /** `instanceId` must be unique for each start of each node. */
+  constructor(instanceId: string, secrets: NodeEnvironment['secrets']) {
+    this.#prefix = `${instanceId}-`;
     this.#secrets = secrets;
   }
 

@@ -3,7 +3,7 @@ import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeat
 import { tenantParts } from '../../host/tenant-part.js';
 import { replicationCapability } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
-import { noteMissingCopies } from './api/missing-option.js';
+import { detectMissingReplication } from './api/missing-option.js';
 
 /**
  * Delivers events that need an acknowledgement to the streams, bridges and rules that select them. It runs on a node
@@ -18,9 +18,9 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   load: () => import('./start.js'),
   extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
   onJoined: async (host) => {
-    noteMissingCopies(host);
+    detectMissingReplication(host);
     if (replicationOptionOf(host) !== undefined) await host.use(sinks);
-    else if (host.storage !== undefined) startWithOthers(host);
+    else if (host.storage !== undefined) startWhenPeerReplicates(host);
   },
 });
 
@@ -28,9 +28,9 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
  * Starts the feature as soon as a peer has replication. The reports that such a peer acknowledges must wait for this
  * node's rules and bridges, even while this node restarts to turn replication on.
  */
-function startWithOthers(host: FeatureHost): void {
+function startWhenPeerReplicates(host: FeatureHost): void {
   const { links } = host.clusterParts;
-  const look = (): void => {
+  const check = (): void => {
     if (!links.links().some(({ peer }) => peer.role === 'peer' && peer.capabilities.has(replicationCapability))) return;
     unlisten();
     host.use(sinks).catch((error: unknown) => {
@@ -39,7 +39,7 @@ function startWithOthers(host: FeatureHost): void {
       });
     });
   };
-  const unlisten = links.listen(look);
+  const unlisten = links.listen(check);
   host.stopRequested.listen(unlisten);
-  look();
+  check();
 }

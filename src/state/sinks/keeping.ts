@@ -9,14 +9,14 @@ import type { KeepOutcome } from './api.js';
  * permanently and another fails transiently, `retry` wins: a `refused` event is acknowledged, so the second sink would
  * never get it.
  */
-export class Keeping {
+export class OutcomeCollector {
   /** Number of sinks and other receivers that the event was sent to. */
   reached = 0;
   /** Called when the outcome is known. */
   onEnd: (() => void) | undefined;
   readonly #pending = new Pending<KeepOutcome>();
   /** Number of outstanding results. It starts at 1, for the result of the bus. */
-  #open = 1;
+  #outstanding = 1;
   /** Number of ordinary subscribers that dropped the event or did not confirm it. */
   #missing = 0;
   #failure: Exclude<KeepOutcome, { kind: 'kept' }> | undefined;
@@ -33,13 +33,13 @@ export class Keeping {
 
   /** Delays the outcome until one more call of `done`. */
   hold(): void {
-    this.#open += 1;
+    this.#outstanding += 1;
   }
 
   readonly done = (error?: ClusterError): void => {
     if (error !== undefined) this.#fail(isBadMessage(error) ? 'refused' : 'retry', error);
-    this.#open -= 1;
-    if (this.#open !== 0) return;
+    this.#outstanding -= 1;
+    if (this.#outstanding !== 0) return;
     this.onEnd?.();
     this.#pending.resolve(this.#failure ?? { kind: 'kept', reached: this.reached, missing: this.#missing });
   };

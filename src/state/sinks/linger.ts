@@ -51,11 +51,11 @@ export class Linger implements SenderPace {
   readonly #clock: Clock;
   readonly #limitMs: number;
   /**
-   * When each sender was last active. This map and `#earlier` are two generations, so that silent senders expire
+   * When each sender was last active. This map and `#previous` are two generations, so that silent senders expire
    * without a scan.
    */
   #active = new Map<string, number>();
-  #earlier = new Map<string, number>();
+  #previous = new Map<string, number>();
   /** When the current generation of `#active` began. */
   #generationMs = -Infinity;
   /** The number of events that each sender has in the open batch. */
@@ -102,7 +102,7 @@ export class Linger implements SenderPace {
    * only if that saves writes.
    */
   get live(): Linger['later'] | undefined {
-    return this.#gapMs < beatMs ? this.#soon : undefined;
+    return this.#gapMs < beatMs ? this.#scheduleLive : undefined;
   }
 
   mayLinger(sender: string): boolean {
@@ -116,7 +116,7 @@ export class Linger implements SenderPace {
     if (this.#heldCount >= eventsMax) this.flush();
     this.#held.set(sender, (count ?? 0) + 1);
     this.#heldCount += 1;
-    this.#plan();
+    this.#scheduleFlush();
     return true;
   }
 
@@ -132,7 +132,7 @@ export class Linger implements SenderPace {
   /** Runs a function with the next batch, once. */
   readonly later = (run: () => void): void => {
     this.#runs.add(run);
-    this.#plan();
+    this.#scheduleFlush();
   };
 
   /** Call it when a lingering event has its outcome. */
@@ -165,7 +165,7 @@ export class Linger implements SenderPace {
     runAll(this.#liveRuns);
   };
 
-  readonly #soon = (run: () => void): void => {
+  readonly #scheduleLive = (run: () => void): void => {
     this.#liveRuns.add(run);
     this.#cancelLive ??= atGrid(this.#clock, beatMs, this.flushLive);
   };
@@ -192,7 +192,7 @@ export class Linger implements SenderPace {
     this.flush();
   }
 
-  #plan(): void {
+  #scheduleFlush(): void {
     this.#cancelFlush ??= atGrid(this.#clock, this.#intervalMs, this.flush);
   }
 
@@ -201,9 +201,9 @@ export class Linger implements SenderPace {
     const nowMs = this.#clock.now();
     const quietMs = quietLimits * this.#limitMs;
     if (nowMs - this.#generationMs > quietMs) {
-      [this.#earlier, this.#active, this.#generationMs] = [this.#active, new Map(), nowMs];
+      [this.#previous, this.#active, this.#generationMs] = [this.#active, new Map(), nowMs];
     }
-    const lastMs = this.#active.get(sender) ?? this.#earlier.get(sender) ?? -Infinity;
+    const lastMs = this.#active.get(sender) ?? this.#previous.get(sender) ?? -Infinity;
     this.#active.set(sender, nowMs);
     return nowMs - lastMs >= quietMs;
   }

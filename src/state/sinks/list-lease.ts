@@ -128,7 +128,7 @@ export class ListLease {
     const nowMs = host.environment.clock.now();
     if (this.#state.kind === 'valid') this.#state = { kind: 'expired', sinceMs: nowMs };
     if (this.#state.kind === 'outage' || nowMs - this.#state.sinceMs < outageMs) return;
-    const clearConcern = healthOf(host).raise({
+    const clearWarning = healthOf(host).raise({
       kind: 'stopped',
       subject: 'reports of devices',
       message:
@@ -136,7 +136,7 @@ export class ListLease {
       remedy:
         'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node then resumes automatically.',
     });
-    this.#state = { kind: 'outage', clearWarning: clearConcern };
+    this.#state = { kind: 'outage', clearWarning };
     this.outages.tell();
   }
 

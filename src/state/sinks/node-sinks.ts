@@ -23,7 +23,7 @@
  * The `SinkReceiver` can be on this node or on another one. `Keeping` combines the results into `kept`, `retry` or
  * `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it. `SinkList`
  * is this node's cache of the list, and `ListLease` bounds how stale it can be. `OwnSinks` writes the entries of the
- * sinks that run here. `SinkMemory` saves the list on disk, in case the registry is lost.
+ * sinks that run here. `SinkListStore` saves the list on disk, in case the registry is lost.
  *
  * ## The states
  *
@@ -62,7 +62,7 @@ import type {
   Claim,
   KeepOptions,
   KeepOutcome,
-  KeptOutput,
+  DurableOutput,
   SenderPace,
   ServedStreams,
   Sink,
@@ -73,16 +73,16 @@ import type {
   Sinks,
   TopicMemo,
 } from './api.js';
-import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
+import { explainStuckSink, findAwaitedWarning } from './awaited-concern.js';
 import { Backlogs } from './backlogs.js';
 import { EventIds } from './event-ids.js';
 import { ListLease } from './list-lease.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, type SinkEntry, sinkId } from './sink-entry.js';
 import { leaseMs, SinkList } from './sink-list.js';
-import { SinkMemory } from './sink-memory.js';
+import { SinkListStore } from './sink-memory.js';
 import { SinkPublisher } from './sink-publisher.js';
-import type { Silence } from './sink-queue.js';
+import type { StuckDiagnosis } from './sink-queue.js';
 import { SinkReceiver } from './sink-receiver.js';
 import { SinkSender, type StreamAccess } from './sink-sender.js';
 import { backlogsTag, type SinksClient, sinksContract } from './sinks-contract.js';
@@ -129,9 +129,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #phase: Phase = { kind: 'created' };
   #streamAccess: StreamAccess | undefined;
   /** The list of sinks on disk. `undefined` on a node without a data directory. */
-  #memory: SinkMemory | undefined;
+  #store: SinkListStore | undefined;
   /** Clears the warning about awaited sinks. */
-  #clearAwaited: (() => void) | undefined;
+  #clearAwaitedWarning: (() => void) | undefined;
 
   constructor(host: FeatureHost) {
     const { clock, logger, secrets } = host.environment;
@@ -244,7 +244,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#publisher.linger.flush();
     this.#lease.stop();
     this.#streamAccess?.backlogs.stop();
-    this.#memory?.stop();
+    this.#store?.stop();
     this.#own.stop();
     this.#list.stop();
     this.#publisher.releaseEarlyOutputs();
@@ -264,7 +264,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return this.#publisher.keep(topic, value, options);
   }
 
-  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput {
+  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): DurableOutput {
     return this.#publisher.keepOutput(topic, value, options);
   }
 
@@ -357,10 +357,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const untilMs = clock.now() + leaseMs;
     const others = clusterParts.rpc.instances(sinksContract).filter(({ node }) => node !== self);
     const client = this.#phase.kind === 'created' ? undefined : this.#phase.client;
-    const answers = await Promise.allSettled(
+    const results = await Promise.allSettled(
       others.map(async ({ node }) => client?.refresh(undefined, { node, timeoutMs: leaseMs })),
     );
-    if (answers.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
+    if (results.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
   }
 
   // Watching the registry
@@ -377,15 +377,15 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const { storage, environment } = this.#host;
     if (storage === undefined) return;
     const { clock, logger } = environment;
-    this.#memory = new SinkMemory({ store: storage.state, clock, logger, known: () => this.#list.known });
-    const known = this.#memory.load();
+    this.#store = new SinkListStore({ store: storage.state, clock, logger, known: () => this.#list.known });
+    const known = this.#store.load();
     if (known !== undefined) this.#list.holdEarlier(known);
   }
 
   #onListChanged(): void {
     this.#publisher.releaseEarlyOutputs();
-    this.#memory?.saveSoon();
-    this.#showAwaited();
+    this.#store?.saveSoon();
+    this.#updateAwaitedWarning();
     this.#sender.onListChanged();
     this.#repeatDeletions();
     this.#changes.tell(undefined);
@@ -395,11 +395,11 @@ export class NodeSinks implements Sinks, SinkDirectory {
    * Updates the warning about awaited sinks. After the loss of a registry, reports wait for its sinks until these are
    * started again. If `awaitedRoot` does not exist, there are none, which saves the scan.
    */
-  #showAwaited(): void {
+  #updateAwaitedWarning(): void {
     const list = this.#list;
-    const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;
-    if (concern === undefined) this.#clearAwaited?.();
-    this.#clearAwaited = concern && healthOf(this.#host).raise(concern);
+    const warning = list.has(awaitedRoot) ? findAwaitedWarning(list.newest.values()) : undefined;
+    if (warning === undefined) this.#clearAwaitedWarning?.();
+    this.#clearAwaitedWarning = warning && healthOf(this.#host).raise(warning);
   }
 
   /**
@@ -421,12 +421,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /** Returns the cause and the remedy that warnings and errors give for a sink that accepts no events. */
-  #explain(sink: SinkEntry): Silence {
+  #explain(sink: SinkEntry): StuckDiagnosis {
     const nodes =
       sink.kind === 'stream'
         ? (this.#streamAccess?.streams.replicasOf(sink.name) ?? [])
         : [...this.#list.entriesOf(sinkId(sink))].flatMap(([, { node }]) => node ?? []);
-    return explainSilence(sink, nodes.toSorted(), this.#isMember);
+    return explainStuckSink(sink, nodes.toSorted(), this.#isMember);
   }
 
   readonly #isMember = (node: string): boolean =>

@@ -55,7 +55,7 @@ const waitMaxMs = leaseMs + 2000;
 const writesMax = 32;
 
 /** A sink that runs on this node, with its registry entry. */
-interface Own {
+interface OwnSink {
   readonly claim: SinkClaim;
   readonly entry: SinkEntry;
   readonly path: string;
@@ -64,7 +64,7 @@ interface Own {
 }
 
 /** A pending deletion of a sink's entries. */
-interface Ending {
+interface PendingRemoval {
   /** If true, the entries of all nodes are deleted, and otherwise only that of this node. */
   readonly isEverywhere: boolean;
   /** Set if the sink was removed deliberately, so that its awaited entry is deleted too. */
@@ -93,19 +93,19 @@ export class OwnSinks {
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnSinksDeps;
   /** The sinks that run on this node, by id. */
-  readonly #own = new Map<string, Own>();
+  readonly #own = new Map<string, OwnSink>();
   /**
    * The claims that still have to be written. Other claims are rewritten only if their entry is missing, so that two
    * versions do not overwrite each other forever. For two streams with one name, see `replacedMaxMs`.
    */
-  readonly #new = new Set<Own>();
+  readonly #unwritten = new Set<OwnSink>();
   /** Pending deletions, by sink id. */
-  readonly #ending = new Map<string, Ending>();
+  readonly #removals = new Map<string, PendingRemoval>();
   /**
    * Ids of the sinks of an earlier registry that were deleted or abandoned before this node joined. This node may still
    * run them from its disk.
    */
-  #givenUp: ReadonlySet<string> = new Set();
+  #abandoned: ReadonlySet<string> = new Set();
   /** When each entry of this node was first seen without a claim, by registry path. */
   #unclaimedSinceMs = new Map<string, number>();
   /** The promises that the next successful round resolves. */
@@ -114,24 +114,24 @@ export class OwnSinks {
   /** If true, the next round compares all entries. Otherwise it checks only the sinks that were claimed or removed. */
   #isRepairDue = false;
   /** True on a node without replication until `wake` is called. Nothing is written meanwhile. */
-  #isAsleep: boolean;
+  #isDormant: boolean;
 
   constructor(deps: OwnSinksDeps) {
     this.#deps = deps;
-    this.#isAsleep = deps.isPlain;
+    this.#isDormant = deps.isPlain;
   }
 
   /** The ids of the sinks that no node waits for, because this node has not started to register them. */
   get unlisted(): readonly string[] {
-    return this.#isAsleep ? [...this.#own.keys()] : [];
+    return this.#isDormant ? [...this.#own.keys()] : [];
   }
 
   /** Starts writing to the registry, beginning with the sinks claimed so far. */
   wake(): void {
-    if (!this.#isAsleep) return;
-    this.#isAsleep = false;
-    for (const own of this.#own.values()) this.#new.add(own);
-    void this.#request();
+    if (!this.#isDormant) return;
+    this.#isDormant = false;
+    for (const own of this.#own.values()) this.#unwritten.add(own);
+    void this.#requestSync();
   }
 
   find(id: string): SinkClaim | undefined {
@@ -144,18 +144,18 @@ export class OwnSinks {
     const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
     const own = { claim, entry, path: entryToPath(entry) };
     this.#own.set(id, own);
-    if (!this.#isAsleep) this.#new.add(own);
-    this.#ending.delete(id);
-    const synced = this.#request();
+    if (!this.#isDormant) this.#unwritten.add(own);
+    this.#removals.delete(id);
+    const synced = this.#requestSync();
     const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
     return {
-      known: () => this.#await(synced),
+      known: () => this.#waitForSync(synced),
       release: () => {
-        if (release() && this.forgotten.has(id)) this.#ending.set(id, { isEverywhere: false, dueMs: 0 });
+        if (release() && this.forgotten.has(id)) this.#removals.set(id, { isEverywhere: false, dueMs: 0 });
       },
       handOver: () => {
-        if (release() && !this.#isAsleep) {
-          this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+        if (release() && !this.#isDormant) {
+          this.#removals.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
         }
       },
       withdraw: async () => (release() ? this.end(id, false) : undefined),
@@ -165,8 +165,8 @@ export class OwnSinks {
   /** Deletes this node's entry of a sink, or with `isEverywhere` all of its entries. */
   end(id: string, isEverywhere: boolean): Promise<void> {
     this.#own.delete(id);
-    if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
-    return this.#await(this.#request());
+    if (!this.#isDormant) this.#removals.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
+    return this.#waitForSync(this.#requestSync());
   }
 
   /** Starts a round if the registry differs from this node's sinks, or if earlier work is still pending. */
@@ -183,8 +183,8 @@ export class OwnSinks {
     for (const waiting of this.#waiting.splice(0)) waiting.resolve();
   }
 
-  #request(): Promise<void> {
-    if (this.#isAsleep) return Promise.resolve();
+  #requestSync(): Promise<void> {
+    if (this.#isDormant) return Promise.resolve();
     const pending = this.#waiting[0] ?? new Pending();
     if (this.#waiting.length === 0) this.#waiting.push(pending);
     this.#startSync();
@@ -197,8 +197,8 @@ export class OwnSinks {
     void this.#syncAll();
   }
 
-  async #await(synced: Promise<void>): Promise<void> {
-    if (!this.#isAsleep) await endsInTime(this.#deps.clock, waitMaxMs, synced);
+  async #waitForSync(synced: Promise<void>): Promise<void> {
+    if (!this.#isDormant) await endsInTime(this.#deps.clock, waitMaxMs, synced);
   }
 
   async #syncAll(): Promise<void> {
@@ -221,21 +221,21 @@ export class OwnSinks {
   /** Runs one round of writes. Returns true if it has written an entry, which must then be announced. */
   async #round(): Promise<boolean> {
     const { list, clock } = this.#deps;
-    const claims = [...this.#new];
-    const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
+    const claims = [...this.#unwritten];
+    const dueRemovals = [...this.#removals].filter(([, { dueMs }]) => dueMs <= clock.now());
     await list.check();
     const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
     const removed = this.#isRepairDue ? this.#findRemovedStreams() : [];
     const writes = this.#isRepairDue
       ? this.#findAllWrites()
       : this.#findWrites(
-          this.#new,
-          ending.flatMap(([id]) => [...list.entriesOf(id)]),
+          this.#unwritten,
+          dueRemovals.flatMap(([id]) => [...list.entriesOf(id)]),
         );
     this.#isRepairDue = false;
     await this.#commit(writes);
-    for (const own of claims) this.#new.delete(own);
-    for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
+    for (const own of claims) this.#unwritten.delete(own);
+    for (const [id, end] of dueRemovals) if (this.#removals.get(id) === end) this.#removals.delete(id);
     // Each deletion is conditional on the revision that was seen, because a new stream may have taken the name
     // meanwhile.
     for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
@@ -255,7 +255,7 @@ export class OwnSinks {
     const isDue = !(Number(mark?.value) >= earlier.revision);
     await list.read();
     const missing = [...earlier.sinks].filter(([id]) => [...list.entriesOf(id)].length === 0);
-    this.#givenUp = new Set(isDue ? [] : missing.map(([id]) => id));
+    this.#abandoned = new Set(isDue ? [] : missing.map(([id]) => id));
     if (isDue) {
       const writes = missing.map(([, entry]) => toPut(entry));
       // A node with an older list has carried over sinks that were deleted later. If there is a second marker, they may
@@ -282,15 +282,15 @@ export class OwnSinks {
   async #commit(writes: readonly RegistryWrite[], given: readonly RegistryCondition[] = []): Promise<boolean> {
     const { list, registry, newSalt } = this.#deps;
     for (let start = 0; start < writes.length;) {
-      const some = writes.slice(start, start + writesMax);
-      const hasAwaited = some.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
-      if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
+      const batch = writes.slice(start, start + writesMax);
+      const hasAwaited = batch.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
+      if (hasAwaited) batch.push({ type: 'put', path: awaitedRoot, value: '' });
       const { salt } = list;
       // Several nodes may find the registry empty. Only the first may set the salt, because nodes interpret a changed
       // salt as a new registry.
       const conditions = salt === undefined ? [...given, { path: sinksRoot, revision: 0 }] : given;
       const root = { type: 'put', path: sinksRoot, value: salt ?? newSalt() } as const;
-      const { committed } = await registry().commit({ conditions, writes: [...some, root] });
+      const { committed } = await registry().commit({ conditions, writes: [...batch, root] });
       if (committed) start += writesMax;
       else if (salt !== undefined) return false;
       if (salt !== undefined) continue;
@@ -319,19 +319,19 @@ export class OwnSinks {
     return this.#findWrites(this.#own.values(), others);
   }
 
-  #findWrites(claims: Iterable<Own>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
-    const puts = [...claims].filter((own) => this.#isMissing(own)).map(({ entry }) => toPut(entry));
-    const over = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isOver(path, entry));
-    for (const [, entry] of over) {
+  #findWrites(claims: Iterable<OwnSink>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
+    const puts = [...claims].filter((own) => this.#needsWrite(own)).map(({ entry }) => toPut(entry));
+    const obsolete = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isObsolete(path, entry));
+    for (const [, entry] of obsolete) {
       if (entry.node === this.#deps.self && this.#mustAwait(sinkId(entry))) puts.push(toPut(toAwaited(entry)));
     }
     const written = new Set(puts.map(({ path }) => path));
     // The deletions come last, so that no sink is without an entry between two commits.
-    return [...puts, ...over.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
+    return [...puts, ...obsolete.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
   }
 
   #mustAwait(id: string): boolean {
-    return this.forgotten.has(id) && !this.#givenUp.has(id) && this.#ending.get(id)?.isWanted !== true;
+    return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isWanted !== true;
   }
 
   #isOwn(path: string, entry: SinkEntry): boolean {
@@ -342,18 +342,18 @@ export class OwnSinks {
    * Returns true if an entry must be deleted. Also schedules the deletion of an entry that has been unclaimed for
    * `unclaimedMaxMs`.
    */
-  #isOver(path: string, entry: SinkEntry): boolean {
+  #isObsolete(path: string, entry: SinkEntry): boolean {
     const { clock, self, logger, list } = this.#deps;
     const sink = sinkId(entry);
-    if (entry.isAwaited === true && (!list.has(awaitedRoot) || this.#isBack(sink))) return true;
-    if (!this.#ending.has(sink) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
+    if (entry.isAwaited === true && (!list.has(awaitedRoot) || this.#isRunningAgain(sink))) return true;
+    if (!this.#removals.has(sink) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
       logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker: sink });
-      this.#ending.set(sink, { isEverywhere: false, dueMs: 0 });
+      this.#removals.set(sink, { isEverywhere: false, dueMs: 0 });
     }
-    const end = this.#ending.get(sink);
-    const isMeant =
+    const end = this.#removals.get(sink);
+    const isTargeted =
       entry.isAwaited === true ? end?.isWanted === true : end?.isEverywhere === true || entry.node === self;
-    const isEnded = isMeant && end !== undefined && end.dueMs <= clock.now();
+    const isEnded = isTargeted && end !== undefined && end.dueMs <= clock.now();
     return isEnded || this.lostNodes.has(entry.node ?? '');
   }
 
@@ -361,13 +361,13 @@ export class OwnSinks {
    * Returns true if an awaited sink runs on this node again. A `forgotten` one does not count: it was started from the
    * resources on this disk, and will stop because the new registry does not have them.
    */
-  #isBack(id: string): boolean {
+  #isRunningAgain(id: string): boolean {
     const own = this.#own.get(id);
     return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);
   }
 
   /** Returns true if the entry of a claim must be written. */
-  #isMissing(own: Own): boolean {
+  #needsWrite(own: OwnSink): boolean {
     const { entry, path } = own;
     const { entries, newest } = this.#deps.list;
     const id = sinkId(entry);
@@ -380,7 +380,7 @@ export class OwnSinks {
     if (nowMs - (own.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
     const isSame = (other: SinkEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
-    return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
+    return this.#unwritten.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
   }
 }
 

@@ -122,10 +122,10 @@ function isEntry(value: unknown): value is SinkEntry {
   const patterns = readField(value, 'patterns');
   const roles = readField(value, 'roles') ?? [];
   const place = readField(value, 'isAwaited') === true ? ['group'] : ['group', 'node'];
-  const texts = kind === 'stream' ? ['name'] : ['name', ...place];
+  const stringFields = kind === 'stream' ? ['name'] : ['name', ...place];
   return (
     (kind === 'stream' || kind === 'bridge' || kind === 'rule') &&
-    texts.every((name) => typeof readField(value, name) === 'string') &&
+    stringFields.every((name) => typeof readField(value, name) === 'string') &&
     Array.isArray(patterns) &&
     patterns.every((pattern) => typeof pattern === 'string') &&
     Array.isArray(roles) &&

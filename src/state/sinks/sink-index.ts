@@ -36,8 +36,8 @@ export class SinkIndex {
   }
 
   #addPartition(entry: SinkEntry, partition: Partition): PartitionSinks {
-    const sinks = this.#partitioned.get(groupText(entry)) ?? { key: partition, byIndex: new Map() };
-    this.#partitioned.set(groupText(entry), sinks);
+    const sinks = this.#partitioned.get(partitionGroupKey(entry)) ?? { key: partition, byIndex: new Map() };
+    this.#partitioned.set(partitionGroupKey(entry), sinks);
     sinks.byIndex.set(partition.index, entry);
     this.#trie.invalidate();
     return sinks;
@@ -45,16 +45,16 @@ export class SinkIndex {
 
   /** Removes a partition. Returns the trie value if this was its last partition. */
   #removePartition(entry: SinkEntry, { index }: Partition): PartitionSinks | undefined {
-    const sinks = this.#partitioned.get(groupText(entry));
+    const sinks = this.#partitioned.get(partitionGroupKey(entry));
     sinks?.byIndex.delete(index);
     this.#trie.invalidate();
     if (sinks?.byIndex.size !== 0) return undefined;
-    this.#partitioned.delete(groupText(entry));
+    this.#partitioned.delete(partitionGroupKey(entry));
     return sinks;
   }
 }
 
-function groupText({ partition, patterns }: SinkEntry): string {
+function partitionGroupKey({ partition, patterns }: SinkEntry): string {
   return JSON.stringify([partition?.group, partition?.count, partition?.keyLevels, partition?.keyAfter, patterns]);
 }
 

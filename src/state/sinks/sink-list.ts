@@ -140,14 +140,14 @@ export class SinkList {
     const sinks = new Map(Array.from(known.sinks, ([id, entry]) => [id, toAwaited(entry)]));
     // An empty list matters too: it shows that the sinks carried over by a node with an older list were deleted.
     this.#earlier = { ...known, sinks };
-    for (const id of sinks.keys()) this.#findNewest(id);
+    for (const id of sinks.keys()) this.#updateNewest(id);
   }
 
   /** Drops the earlier sinks, because the registry now has them or an operator has abandoned them. */
   releaseEarlier(earlier: KnownSinks): void {
     if (this.#earlier !== earlier) return;
     this.#earlier = undefined;
-    for (const id of earlier.sinks.keys()) this.#findNewest(id);
+    for (const id of earlier.sinks.keys()) this.#updateNewest(id);
     this.#deps.changed();
   }
 
@@ -195,32 +195,33 @@ export class SinkList {
   async check(): Promise<void> {
     if (!this.isLoaded) return this.read();
     const { clock, registry } = this.#deps;
-    const [askedMs, updateCount] = [clock.now(), this.#updateCount];
-    const { revision: wanted, value: salt } = (await registry().get(sinksRoot)) ?? noRoot;
+    const [requestedAtMs, updateCount] = [clock.now(), this.#updateCount];
+    const { revision: expected, value: salt } = (await registry().get(sinksRoot)) ?? noRoot;
     if (this.salt !== undefined && salt !== this.salt) return this.read();
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(sinksRoot) ?? 0;
       // The list may be ahead of the response if the watch has delivered a change meanwhile. If it was already ahead
       // before, it belongs to an earlier registry.
-      if (known === wanted || (known > wanted && this.#updateCount > updateCount)) return this.#renew(askedMs);
-      const mayCome = known < wanted && this.#watch?.closed === false && clock.now() < untilMs;
-      if (!mayCome) return this.read();
+      if (known === expected || (known > expected && this.#updateCount > updateCount))
+        return this.#renew(requestedAtMs);
+      const mayCatchUp = known < expected && this.#watch?.closed === false && clock.now() < untilMs;
+      if (!mayCatchUp) return this.read();
       await waitFor(clock, untilMs - clock.now(), (done) => this.#updates.add(done));
     }
   }
 
   /** Reads all entries, and renews the lease. */
   async read(): Promise<void> {
-    const [askedMs, updateCount] = [this.#deps.clock.now(), this.#updateCount];
+    const [requestedAtMs, updateCount] = [this.#deps.clock.now(), this.#updateCount];
     const listing = await this.#deps.registry().list(sinksRoot);
     const isOvertaken = this.#updateCount > updateCount && listing.revision <= (this.#revision ?? 0);
-    this.#renew(askedMs);
+    this.#renew(requestedAtMs);
     if (isOvertaken) return;
     const changes = this.#findChanges(listing);
     if (changes.length === 0 && this.#watch?.closed === false) return;
     this.#apply(listing.revision, changes);
-    this.#follow(listing.revision);
+    this.#startWatch(listing.revision);
   }
 
   stop(): void {
@@ -228,11 +229,11 @@ export class SinkList {
     this.#watch?.unsubscribe();
   }
 
-  #renew(askedMs: number): void {
-    this.#freshUntilMs = Math.max(this.#freshUntilMs, askedMs + leaseMs);
+  #renew(requestedAtMs: number): void {
+    this.#freshUntilMs = Math.max(this.#freshUntilMs, requestedAtMs + leaseMs);
   }
 
-  #follow(afterRevision: number): void {
+  #startWatch(afterRevision: number): void {
     const { registry, logger } = this.#deps;
     this.#watch?.unsubscribe();
     if (this.#isStopped) return;
@@ -263,7 +264,7 @@ export class SinkList {
 
   #apply(revision: number, changes: readonly RegistryChange[]): void {
     const root = changes.findLast(({ path }) => path === sinksRoot);
-    if (root !== undefined && (root.type === 'delete' || root.value !== this.salt)) this.#leaveRegistry();
+    if (root !== undefined && (root.type === 'delete' || root.value !== this.salt)) this.#onRegistryReplaced();
     for (const change of changes) {
       const { path } = change;
       const value = change.type === 'put' ? change.value : undefined;
@@ -290,7 +291,7 @@ export class SinkList {
    * Holds the current sinks as `earlier` when the salt changes. A new registry does not know the sinks of the old one,
    * but they may still exist.
    */
-  #leaveRegistry(): void {
+  #onRegistryReplaced(): void {
     const known = this.salt === undefined ? undefined : this.known;
     if (known === undefined) return;
     this.holdEarlier(known);
@@ -312,16 +313,16 @@ export class SinkList {
     if (before !== undefined) {
       this.#entries.delete(path);
       this.#bySink.get(sinkId(before))?.delete(path);
-      this.#findNewest(sinkId(before));
+      this.#updateNewest(sinkId(before));
     }
     if (entry === undefined) return;
     const id = sinkId(entry);
     this.#entries.set(path, entry);
     this.#bySink.set(id, (this.#bySink.get(id) ?? new Map<string, SinkEntry>()).set(path, entry));
-    this.#findNewest(id);
+    this.#updateNewest(id);
   }
 
-  #findNewest(id: string): void {
+  #updateNewest(id: string): void {
     const before = this.#newest.get(id);
     const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
     const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);

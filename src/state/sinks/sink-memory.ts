@@ -7,7 +7,7 @@ import type { StateStore } from '../../io/storage/state-store.js';
 import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';
 import type { KnownSinks } from './sink-list.js';
 
-export interface SinkMemoryDeps {
+export interface SinkListStoreDeps {
   readonly store: StateStore;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -25,17 +25,17 @@ const registryKey = 'registry';
  * Delay that batches changes into one save. A save compares the whole list with the table, and many sinks often start
  * together.
  */
-const saveMs = 250;
-const saveAgainMs = 2000;
+const saveDelayMs = 250;
+const saveRetryMs = 2000;
 
 /** Persists the list of sinks in the data directory, so that the node can carry them over to a recreated registry. */
-export class SinkMemory {
-  readonly #deps: SinkMemoryDeps;
+export class SinkListStore {
+  readonly #deps: SinkListStoreDeps;
   #cancelTimer: CancelTimer | undefined;
   #hasFailed = false;
   #isStopped = false;
 
-  constructor(deps: SinkMemoryDeps) {
+  constructor(deps: SinkListStoreDeps) {
     this.#deps = deps;
   }
 
@@ -56,7 +56,7 @@ export class SinkMemory {
   }
 
   /** Schedules a save. Call it after each change of the list. */
-  saveSoon(delayMs: number = saveMs): void {
+  saveSoon(delayMs: number = saveDelayMs): void {
     const { clock } = this.#deps;
     if (!this.#isStopped) this.#cancelTimer ??= clock.setTimer(after(clock.now(), delayMs), () => void this.#save());
   }
@@ -80,7 +80,7 @@ export class SinkMemory {
         logger.warn('the sinks in the data directory stay old until the disk takes them', { error });
       }
       this.#hasFailed = true;
-      this.saveSoon(saveAgainMs);
+      this.saveSoon(saveRetryMs);
     }
   }
 

@@ -9,10 +9,10 @@ import type { Draft } from '../../cluster/bus/hooks.js';
 import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { lingerMaxMsOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
-import type { KeepOptions, KeepOutcome, KeptOutput, TopicMemo } from './api.js';
+import type { KeepOptions, KeepOutcome, DurableOutput, TopicMemo } from './api.js';
 import { Beat } from './beat.js';
 import type { EventIds } from './event-ids.js';
-import { Keeping } from './keeping.js';
+import { OutcomeCollector } from './keeping.js';
 import { Linger } from './linger.js';
 import { createUnknownSinksError, type ListLease } from './list-lease.js';
 import { type SinkEntry, subscriptionId } from './sink-entry.js';
@@ -40,7 +40,7 @@ interface Publication {
   readonly id: string | undefined;
   /** The deadline for the sinks, on the monotonic clock. */
   readonly untilMs: number;
-  readonly keeping: Keeping;
+  readonly keeping: OutcomeCollector;
 }
 
 /** The deliveries of one event, ready to be queued. */
@@ -112,41 +112,45 @@ export class SinkPublisher {
     }
     const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
     const untilMs = host.environment.clock.now() + waitMs;
-    const keeping = new Keeping();
+    const collector = new OutcomeCollector();
     const kind = lingers ? 'lingering-report' : 'report';
-    const report: Publication = { kind, topic, value, options, id, untilMs, keeping };
+    const report: Publication = { kind, topic, value, options, id, untilMs, keeping: collector };
     try {
       const maySkipBus = memo !== undefined && !needsRenewal && given.level === undefined;
       const onlySinks = maySkipBus ? this.#findOnlySinks(topic, memo) : undefined;
       if (onlySinks === undefined) this.#publish(report, needsRenewal);
       else this.#publishWithoutBus(report, onlySinks);
     } catch (error) {
-      keeping.thrown(error);
+      collector.thrown(error);
     }
-    return keeping.outcome;
+    return collector.outcome;
   }
 
   /**
    * Nobody would resend an output. So it has no deadline, and goes to the known sinks even if the lease has expired.
    */
-  keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
-    const keeping = new Keeping();
-    const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, keeping };
+  keepOutput(
+    topic: string,
+    value: unknown,
+    { id, ...options }: PublishOptions & { readonly id: string },
+  ): DurableOutput {
+    const collector = new OutcomeCollector();
+    const output: Publication = { kind: 'output', topic, value, options, id, untilMs: Infinity, keeping: collector };
     if (!this.#deps.list.isLoaded) {
       this.#earlyOutputs.promise
         .then(() => this.#publish(output, false))
-        .catch((error: unknown) => keeping.thrown(error));
+        .catch((error: unknown) => collector.thrown(error));
       // The receivers are not known yet, and 0 would signal to the rule that there are none.
-      return { reached: 1, outcome: keeping.outcome };
+      return { reached: 1, outcome: collector.outcome };
     }
     try {
       this.#publish(output, false);
     } catch (error) {
       // The event may have joined a beat already, which counts it as open until it has an outcome.
-      keeping.thrown(error);
+      collector.thrown(error);
       throw error;
     }
-    return keeping;
+    return collector;
   }
 
   /** Releases the outputs that were published before the list was loaded. If the node has stopped, they fail. */
@@ -279,12 +283,12 @@ export class SinkPublisher {
     if (turns.isUsedUp(tenant)) clock.afterTurn(this.linger.flush);
   }
 
-  #enqueue({ sinks, deliveries, later }: FanOut, keeping: Keeping): void {
+  #enqueue({ sinks, deliveries, later }: FanOut, collector: OutcomeCollector): void {
     for (let at = 0; at < deliveries.length; at += 1) {
       const sink = sinks[at];
       const delivery = deliveries[at];
       if (sink === undefined || delivery === undefined) continue;
-      keeping.expect();
+      collector.expect();
       this.#deps.sender.queueOf(sink).add(delivery, later);
     }
   }

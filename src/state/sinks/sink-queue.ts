@@ -7,7 +7,7 @@ import { findTenant } from '../../base/tenant-names.js';
 import { onGrid } from '../../base/time/grid.js';
 import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
 import type { NodeHealth } from '../../host/concerns.js';
-import type { KeptEvent, SinkAnswer, StreamDelivery } from './api.js';
+import type { SinkEvent, DeliveryCallbacks, StreamDelivery } from './api.js';
 
 /** Called once when a delivery ends. Without an error, the sink has the event or has been removed. */
 export type OnDelivered = (error?: ClusterError) => void;
@@ -17,7 +17,7 @@ export type OnDelivered = (error?: ClusterError) => void;
  * literal have lived long, as behind a stuck sink, V8 allocates all later ones in the old generation.
  */
 export class Delivery implements Live<Delivery>, StreamDelivery {
-  readonly event: KeptEvent;
+  readonly event: SinkEvent;
   readonly key: string | undefined;
   /** The deadline, on the monotonic clock. `Infinity` for the output of a rule. */
   readonly untilMs: number;
@@ -33,7 +33,7 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   isUnsent = false;
   encoded: StreamDelivery['encoded'] = undefined;
 
-  constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
+  constructor(event: SinkEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
     this.event = event;
     this.key = key;
     this.untilMs = untilMs;
@@ -42,7 +42,7 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
 }
 
 /** The diagnosis of a sink that accepts no events, for warnings and errors. */
-export interface Silence {
+export interface StuckDiagnosis {
   /** The cause to show if the sink itself has returned no error. */
   readonly cause: string;
   readonly remedy: string;
@@ -82,7 +82,7 @@ export interface TenantScheduling {
 
 export interface SinkQueueDeps {
   readonly id: string;
-  readonly explain: () => Silence;
+  readonly explain: () => StuckDiagnosis;
   readonly clock: Clock;
   readonly concerns: NodeHealth;
   readonly scheduling: SinkScheduling;
@@ -90,7 +90,7 @@ export interface SinkQueueDeps {
    * Starts an attempt to deliver the event. Returns false if none could start, as when no node runs the sink. Unless
    * `isFirst` is set, an earlier attempt may still be in flight.
    */
-  readonly send: (delivery: Delivery, isFirst: boolean, answer: SinkAnswer) => boolean;
+  readonly send: (delivery: Delivery, isFirst: boolean, callbacks: DeliveryCallbacks) => boolean;
   /** Called on each tick while an event has waited for `stuckAfterMs`, and the sink is offline or overloaded. */
   readonly onStuck?: () => void;
 }
@@ -121,7 +121,7 @@ const retryMs = 100;
  * Retries per millisecond for a sink that accepts nothing. Without this limit, a full sink would have to reject every
  * waiting report on each tick.
  */
-const stuckPerMs = 5;
+const stuckRetriesPerMs = 5;
 /**
  * The smallest retry window of a tenant's rule. With a window of one, a single event that is always rejected would
  * block the queue.
@@ -144,12 +144,12 @@ const holdMsMax = 1000;
  */
 const stuckAfterMs = 5000;
 /** A sink that has accepted nothing for this long gets a warning. An ordinary failover ends sooner. */
-const concernAfterMs = 10_000;
+const warnAfterMs = 10_000;
 /**
  * The warning of a running sink is cleared after this time without a waiting event. Normally a success clears it, but
  * none comes if the devices have moved to other nodes.
  */
-const idleConcernMs = 60_000;
+const idleWarningMs = 60_000;
 /**
  * Maximum size of the queue. Further reports get `overloaded`. Outputs, which have no deadline, are never rejected,
  * because their rules limit them.
@@ -159,12 +159,12 @@ const deliveriesMax = 100_000;
  * A queue below this size is exempt from `tenantWaitingMax`, the limit for all sinks of a tenant, because it is not the
  * cause of the overload.
  */
-const fewDeliveries = 100;
+const exemptQueueSize = 100;
 /**
  * Bounds of the retry window. A rejection costs several times as much as a success, and thousands in one turn block a
  * node for over 100 ms.
  */
-const tickRepetitions = { min: 1024, max: 4096 };
+const windowBounds = { min: 1024, max: 4096 };
 /**
  * The next retry window is this many times the number of retries that the sink accepted from the last one, as in TCP
  * slow start.
@@ -225,7 +225,7 @@ export class SinkQueue {
    * that is behind would get ever larger windows.
    */
   #acceptedCount = 0;
-  #clearConcern: (() => void) | undefined;
+  #clearWarning: (() => void) | undefined;
   /**
    * Resumes the tenant's clients. Set while they are paused, which lasts until no event is unsent or `holdMsMax` has
    * passed since `#busyAtMs`.
@@ -266,7 +266,7 @@ export class SinkQueue {
   /** Ends all deliveries. Without an error they count as delivered, because the sink was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
-    this.#endTrouble();
+    this.#clearStuckState();
     for (const delivery of this.#open.all()) this.#finish(delivery, error);
   }
 
@@ -275,7 +275,7 @@ export class SinkQueue {
     const { size } = this.#open;
     if (size >= deliveriesMax) return new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`);
     if (scheduling.kind === 'operator') return undefined;
-    if (size < fewDeliveries || scheduling.waiting.count < tenantWaitingMax) return undefined;
+    if (size < exemptQueueSize || scheduling.waiting.count < tenantWaitingMax) return undefined;
     const text = `${tenantWaitingMax} events wait for the sinks of the tenant, many of them for ${id}`;
     return (this.#tenantRefusal ??= new ClusterError('overloaded', text));
   }
@@ -305,7 +305,7 @@ export class SinkQueue {
   }
 
   #succeed(delivery: Delivery, isFirst: boolean): void {
-    this.#endTrouble();
+    this.#clearStuckState();
     if (!isFirst) this.#acceptedCount += 1;
     if (delivery === this.#sample) this.#endSample();
     this.#finish(delivery, undefined);
@@ -316,12 +316,12 @@ export class SinkQueue {
     this.#isRefusing = false;
   }
 
-  #endTrouble(): void {
+  #clearStuckState(): void {
     this.#stuckSinceMs = undefined;
     this.#resendAtMs = 0;
     this.#lastError = undefined;
-    this.#clearConcern?.();
-    this.#clearConcern = undefined;
+    this.#clearWarning?.();
+    this.#clearWarning = undefined;
   }
 
   /** Handles a failed attempt. Returns true if the failure is permanent. */
@@ -360,18 +360,18 @@ export class SinkQueue {
     this.#endHold = undefined;
   }
 
-  #toCause({ cause }: Silence): string {
+  #toCause({ cause }: StuckDiagnosis): string {
     return this.#lastError === undefined ? cause : withoutCode(this.#lastError.message);
   }
 
-  #raise(silence: Silence): void {
+  #raiseWarning(diagnosis: StuckDiagnosis): void {
     const { id, concerns } = this.#deps;
-    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
-    const limitRemedy = silence.isAway ? undefined : findLimitRemedy(id, this.#lastError);
+    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(diagnosis)}`;
+    const limitRemedy = diagnosis.isAway ? undefined : findLimitRemedy(id, this.#lastError);
     // Show the warning to the tenant only if a limit is the cause. Other remedies name the operator's nodes and disks.
     const tenant = limitRemedy === undefined ? undefined : findTenant(id.slice(id.indexOf(' ') + 1));
-    const concern = { kind: 'stopped', subject: id, message, remedy: limitRemedy ?? silence.remedy } as const;
-    this.#clearConcern = concerns.raise(tenant === undefined ? concern : { ...concern, tenant });
+    const warning = { kind: 'stopped', subject: id, message, remedy: limitRemedy ?? diagnosis.remedy } as const;
+    this.#clearWarning = concerns.raise(tenant === undefined ? warning : { ...warning, tenant });
   }
 
   /**
@@ -380,14 +380,14 @@ export class SinkQueue {
    */
   #tickIdle(nowMs: number): void {
     this.#endSample();
-    if (this.#clearConcern === undefined) {
+    if (this.#clearWarning === undefined) {
       this.#cancelTimer?.();
       this.#cancelTimer = undefined;
       return;
     }
-    const silence = this.#deps.explain();
-    if (silence.isAway || nowMs - this.#waitedAtMs < idleConcernMs) this.#raise(silence);
-    else this.#endTrouble();
+    const diagnosis = this.#deps.explain();
+    if (diagnosis.isAway || nowMs - this.#waitedAtMs < idleWarningMs) this.#raiseWarning(diagnosis);
+    else this.#clearStuckState();
   }
 
   #checkSample(nowMs: number): void {
@@ -401,32 +401,32 @@ export class SinkQueue {
     if (nowMs - this.#busyAtMs >= holdMsMax) this.#releaseSenders();
     if (this.#open.size === 0) return this.#tickIdle(nowMs);
     this.#waitedAtMs = nowMs;
-    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
+    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= warnAfterMs) this.#raiseWarning(explain());
     this.#checkSample(nowMs);
-    if (nowMs >= this.#untilMs) this.#endLate(nowMs);
-    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#repeat(nowMs);
+    if (nowMs >= this.#untilMs) this.#failExpired(nowMs);
+    if (this.#unsentCount > 0 && nowMs >= this.#resendAtMs && !this.#awaitsTurn) this.#resendWindow(nowMs);
   }
 
-  #endLate(nowMs: number): void {
+  #failExpired(nowMs: number): void {
     const { id, explain } = this.#deps;
-    const late: Delivery[] = [];
+    const expired: Delivery[] = [];
     this.#untilMs = Infinity;
     for (let delivery = this.#open.oldest; delivery !== undefined; delivery = delivery.livePrevious) {
-      if (nowMs >= delivery.untilMs) late.push(delivery);
+      if (nowMs >= delivery.untilMs) expired.push(delivery);
       else this.#untilMs = Math.min(this.#untilMs, delivery.untilMs);
     }
-    if (late.length === 0) return;
+    if (expired.length === 0) return;
     const text = `${id} has not taken the event in time: ${this.#toCause(explain())}`;
     const error = new ClusterError('deadline-exceeded', text);
-    for (const delivery of late) this.#finish(delivery, error);
+    for (const delivery of expired) this.#finish(delivery, error);
   }
 
   /**
    * Resends one window of unsent events. The scan stops when the window is full, because a stuck sink has tens of
    * thousands.
    */
-  #repeat(nowMs: number): void {
-    const count = Math.min(this.#findSentMax(), this.#unsentCount);
+  #resendWindow(nowMs: number): void {
+    const count = Math.min(this.#windowSize(), this.#unsentCount);
     const due: Delivery[] = [];
     for (let next = this.#open.oldest; next !== undefined && due.length < count; next = next.livePrevious) {
       if (next.isUnsent) due.push(next);
@@ -441,15 +441,15 @@ export class SinkQueue {
       }
       sentCount += 1;
     }
-    if (sentCount > 0) this.#planResend(sentCount, nowMs);
+    if (sentCount > 0) this.#scheduleResend(sentCount, nowMs);
   }
 
-  #findSentMax(): number {
-    const sentMin = this.#deps.scheduling.kind === 'tenant-rule' ? windowMin : tickRepetitions.min;
-    return Math.min(Math.max(sentMin, windowGrowth * this.#acceptedCount), tickRepetitions.max);
+  #windowSize(): number {
+    const sentMin = this.#deps.scheduling.kind === 'tenant-rule' ? windowMin : windowBounds.min;
+    return Math.min(Math.max(sentMin, windowGrowth * this.#acceptedCount), windowBounds.max);
   }
 
-  #planResend(sentCount: number, nowMs: number): void {
+  #scheduleResend(sentCount: number, nowMs: number): void {
     const { scheduling } = this.#deps;
     const isStalled = scheduling.kind === 'tenant-rule' && nowMs - (this.#stuckSinceMs ?? nowMs) >= stalledAfterMs;
     this.#acceptedCount = 0;
@@ -457,6 +457,6 @@ export class SinkQueue {
       this.#awaitsTurn = true;
       scheduling.afterAttempts(() => (this.#awaitsTurn = false));
     }
-    this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckPerMs);
+    this.#resendAtMs = nowMs + (isStalled ? stalledRetryMs : sentCount / stuckRetriesPerMs);
   }
 }

@@ -7,10 +7,10 @@ import { endTurnWith } from '../../base/time/slices.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
-import type { KeptEvent } from './api.js';
-import { leaveAll } from './backlogs.js';
+import type { SinkEvent } from './api.js';
+import { failAll } from './backlogs.js';
 import type { OwnSinks } from './own-sinks.js';
-import type { LeftEvents } from './sinks-contract.js';
+import type { UnacceptedEvents } from './sinks-contract.js';
 
 export interface SinkReceiverDeps {
   readonly self: string;
@@ -23,7 +23,7 @@ export interface SinkReceiverDeps {
  * Time limit for handling one batch of a backlog. It is below the sender's `attemptTimeoutMs`, so that the sender
  * learns which events a slow sink has accepted.
  */
-const batchAnswerMs = 2000;
+const batchTimeoutMs = 2000;
 /**
  * Maximum number of a batch's events that a sink gets in one turn. A whole batch of 2,000 would block the event loop
  * (decision 125).
@@ -50,13 +50,13 @@ export class SinkReceiver {
    * Receives an event from this node's sender, which has already waited for the tenant's time slice. For `isOwn` see
    * `SinkClaim.take`.
    */
-  receiveLocal(id: string, event: KeptEvent, isOwn: boolean): Promise<unknown> {
+  receiveLocal(id: string, event: SinkEvent, isOwn: boolean): Promise<unknown> {
     // A handler may publish. In a microtask, it cannot reenter the publisher or the queue that is sending this event.
     return resolved.then(() => this.#runHandler(id, event, isOwn));
   }
 
   /** Receives an event from another node. See `take` of `sinksContract` for `readsBusy` and the result. */
-  receiveRemote(id: string, event: KeptEvent, readsBusy: true | undefined): Promise<string | undefined> {
+  receiveRemote(id: string, event: SinkEvent, readsBusy: true | undefined): Promise<string | undefined> {
     return this.#scheduleOnce(id, event).then(() => undefined, readsBusy && overloadToText);
   }
 
@@ -65,27 +65,27 @@ export class SinkReceiver {
    * also rejects the later ones of that turn, but may accept those of the next turn. To preserve the order, a slice
    * therefore starts only when the sink has accepted the whole previous one.
    */
-  async receiveBatch(id: string, events: readonly KeptEvent[]): Promise<LeftEvents> {
+  async receiveBatch(id: string, events: readonly SinkEvent[]): Promise<UnacceptedEvents> {
     const { clock } = this.#deps;
-    const untilMs = clock.now() + batchAnswerMs;
+    const untilMs = clock.now() + batchTimeoutMs;
     for (let start = 0; ; start += sliceEventsMax) {
-      const leftMs = untilMs - clock.now();
+      const remainingMs = untilMs - clock.now();
       const end = Math.min(start + sliceEventsMax, events.length);
-      const { indexes, cause } = await this.#receiveSlice(id, events.slice(start, end), leftMs);
+      const { indexes, cause } = await this.#receiveSlice(id, events.slice(start, end), remainingMs);
       // Stop if less time is left than this slice took: the next one would time out, and a working sink would seem stuck.
-      if (end === events.length || indexes.length > 0 || untilMs - clock.now() <= leftMs / 2) {
+      if (end === events.length || indexes.length > 0 || untilMs - clock.now() <= remainingMs / 2) {
         return { indexes: [...indexes.map((at) => start + at), ...[...events.keys()].slice(end)], cause };
       }
       await new Promise<void>((resolve) => endTurnWith(clock, resolve));
     }
   }
 
-  async #receiveSlice(id: string, events: readonly KeptEvent[], waitMs: number): Promise<LeftEvents> {
+  async #receiveSlice(id: string, events: readonly SinkEvent[], waitMs: number): Promise<UnacceptedEvents> {
     const { clock, logger } = this.#deps;
     let cause = 'it does not answer in time';
     // The leader retries a batch whose handlers hang. Each retry would add another slice of hanging handlers.
-    if (this.#sinksWithOpenSlice.has(id)) return leaveAll(events, cause);
-    const left = new Set(events.keys());
+    if (this.#sinksWithOpenSlice.has(id)) return failAll(events, cause);
+    const unaccepted = new Set(events.keys());
     const attempts = events.map(async (event, at) => {
       try {
         await this.#schedule(id, event);
@@ -94,12 +94,12 @@ export class SinkReceiver {
         if (!isBadMessage(error)) return void (cause = withoutCode(error.message));
         logger.warn('an event of a backlog can never be stored', { taker: id, topic: event.topic, error });
       }
-      return left.delete(at);
+      return unaccepted.delete(at);
     });
     this.#sinksWithOpenSlice.add(id);
     const ended = Promise.all(attempts).finally(() => this.#sinksWithOpenSlice.delete(id));
     await endsInTime(clock, Math.max(0, waitMs), ended);
-    return { indexes: [...left], cause: left.size === 0 ? undefined : cause };
+    return { indexes: [...unaccepted], cause: unaccepted.size === 0 ? undefined : cause };
   }
 
   /**
@@ -107,7 +107,7 @@ export class SinkReceiver {
    * can outlast the call's timeout. The attempt keeps its place, or later events would overtake it. The retry shares
    * its result, so that retries do not lengthen the queue of an overloaded tenant.
    */
-  #scheduleOnce(id: string, event: KeptEvent): Promise<unknown> {
+  #scheduleOnce(id: string, event: SinkEvent): Promise<unknown> {
     if (findBusTenant(event.topic) === undefined) return this.#schedule(id, event);
     const key = `${id} ${event.id}`;
     const attempt =
@@ -120,7 +120,7 @@ export class SinkReceiver {
    * Runs the handler in the time slice of the event's tenant, if it has one. Retries and rejections take CPU time too,
    * so the tenant is charged for each attempt.
    */
-  #schedule(id: string, event: KeptEvent, onTurn?: () => void): Promise<unknown> {
+  #schedule(id: string, event: SinkEvent, onTurn?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
     const turn =
       tenant === undefined ? resolved : tenantTurnsOf(this.#deps.clock).awaitTurn(tenant, acknowledgedDeliveryWeight);
@@ -130,7 +130,7 @@ export class SinkReceiver {
     });
   }
 
-  #runHandler(id: string, event: KeptEvent, isOwn: boolean): unknown {
+  #runHandler(id: string, event: SinkEvent, isOwn: boolean): unknown {
     const { own, self } = this.#deps;
     const handler = own.find(id)?.take;
     if (handler === undefined) throw new ClusterError('unavailable', `node ${self} does not run ${id} now`);

@@ -7,15 +7,15 @@ import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { CallOptions } from '../../cluster/rpc/service-types.js';
 import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
-import type { BacklogEvent, KeptEvent, ServedStreams, SinkAnswer } from './api.js';
-import { type Backlogs, leaveAll } from './backlogs.js';
+import type { BacklogEvent, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.js';
+import { type Backlogs, failAll } from './backlogs.js';
 import type { EventIds } from './event-ids.js';
 import type { OwnSinks } from './own-sinks.js';
 import { type GroupSink, isGroupSink, type SinkEntry } from './sink-entry.js';
 import type { SinkList } from './sink-list.js';
-import { type Delivery, type Silence, SinkQueue, type SinkScheduling } from './sink-queue.js';
+import { type Delivery, type StuckDiagnosis, SinkQueue, type SinkScheduling } from './sink-queue.js';
 import type { SinkReceiver } from './sink-receiver.js';
-import type { LeftEvents, SinksClient } from './sinks-contract.js';
+import type { UnacceptedEvents, SinksClient } from './sinks-contract.js';
 
 /**
  * Access to streams and backlogs. It exists only after the feature `streams` has started, which depends on this one.
@@ -35,7 +35,7 @@ export interface SinkSenderDeps {
   readonly client: () => SinksClient;
   readonly findStreamAccess: () => StreamAccess | undefined;
   readonly isBeatOn: () => boolean;
-  readonly explain: (sink: SinkEntry) => Silence;
+  readonly explain: (sink: SinkEntry) => StuckDiagnosis;
 }
 
 /**
@@ -75,25 +75,25 @@ export class SinkSender {
    * Delivers a batch from a backlog, and resolves with the events that were not accepted. Each event goes to the node
    * that a direct attempt would choose, so it follows the earlier events of its key there.
    */
-  async sendBatch(id: string, events: readonly BacklogEvent[]): Promise<LeftEvents> {
+  async sendBatch(id: string, events: readonly BacklogEvent[]): Promise<UnacceptedEvents> {
     const { list, client } = this.#deps;
     const sink = list.newest.get(id);
     const nodes = events.map(({ topic, key }) =>
       sink && isGroupSink(sink) ? this.#chooseNode(sink, topic, key) : undefined,
     );
-    const calls = Array.from(new Set(nodes), async (node): Promise<LeftEvents> => {
-      const places = [...nodes.keys()].filter((at) => nodes[at] === node);
+    const calls = Array.from(new Set(nodes), async (node): Promise<UnacceptedEvents> => {
+      const positions = [...nodes.keys()].filter((at) => nodes[at] === node);
       const batch = events.filter((_, at) => nodes[at] === node);
       const { indexes, cause } = await (node === undefined
-        ? leaveAll(batch, 'no node runs it')
+        ? failAll(batch, 'no node runs it')
         : client()
             .takeBatch({ taker: id, events: batch }, toCallOptions(node))
-            .catch((error: unknown) => leaveAll(batch, error)));
-      return { indexes: indexes.flatMap((at) => places[at] ?? []), cause };
+            .catch((error: unknown) => failAll(batch, error)));
+      return { indexes: indexes.flatMap((at) => positions[at] ?? []), cause };
     });
-    const answers = await Promise.all(calls);
-    const cause = answers.find(({ indexes }) => indexes.length > 0)?.cause;
-    return { indexes: answers.flatMap(({ indexes }) => indexes), cause };
+    const results = await Promise.all(calls);
+    const cause = results.find(({ indexes }) => indexes.length > 0)?.cause;
+    return { indexes: results.flatMap(({ indexes }) => indexes), cause };
   }
 
   /** Updates the queues. Call it after each change of the list. Events for a removed sink count as delivered. */
@@ -122,7 +122,7 @@ export class SinkSender {
       concerns: healthOf(host),
       scheduling: this.#createScheduling(sink),
       explain: () => explain(list.newest.get(id) ?? sink),
-      send: (delivery, isFirst, answer) => this.#send(id, delivery, isFirst, answer),
+      send: (delivery, isFirst, callbacks) => this.#send(id, delivery, isFirst, callbacks),
       onStuck: () => findStreamAccess()?.backlogs.open(id),
     });
     this.#queues.set(id, queue);
@@ -144,20 +144,20 @@ export class SinkSender {
   }
 
   /** Implements `SinkQueueDeps.send`. */
-  #send(id: string, delivery: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
+  #send(id: string, delivery: Delivery, isFirst: boolean, callbacks: DeliveryCallbacks): boolean {
     const { list, findStreamAccess, isBeatOn } = this.#deps;
     const sink = list.newest.get(id);
-    if (sink === undefined) return answerWith(resolved, answer);
-    if (isGroupSink(sink) && !list.backlogs.has(id)) return this.#sendDirectly(sink, delivery, isFirst, answer);
+    if (sink === undefined) return settleWith(resolved, callbacks);
+    if (isGroupSink(sink) && !list.backlogs.has(id)) return this.#sendDirectly(sink, delivery, isFirst, callbacks);
     const access = findStreamAccess();
     if (access === undefined) return false;
     const isOnBeat = delivery.hasWaited && isBeatOn();
-    if (isGroupSink(sink)) return answerWith(access.backlogs.send(id, delivery, isOnBeat), answer);
-    access.streams.append(sink.name, delivery, isOnBeat, answer);
+    if (isGroupSink(sink)) return settleWith(access.backlogs.send(id, delivery, isOnBeat), callbacks);
+    access.streams.append(sink.name, delivery, isOnBeat, callbacks);
     return true;
   }
 
-  #sendDirectly(sink: GroupSink, { event, key }: Delivery, isFirst: boolean, answer: SinkAnswer): boolean {
+  #sendDirectly(sink: GroupSink, { event, key }: Delivery, isFirst: boolean, callbacks: DeliveryCallbacks): boolean {
     const { host, list, receiver, eventIds } = this.#deps;
     const node = this.#chooseNode(sink, event.topic, key);
     if (node === undefined) return false;
@@ -166,18 +166,18 @@ export class SinkSender {
     const isOwn = isFirst && isLocal && eventIds.isOwn(event.id);
     const tenant = findBusTenant(event.topic);
     if (tenant === undefined) {
-      return answerWith(isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNode(node, id, event), answer);
+      return settleWith(isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNode(node, id, event), callbacks);
     }
     const turns = tenantTurnsOf(host.environment.clock);
     // The clients of a tenant are paused while many of its attempts are in flight. Retries do not count, or one stuck
     // sink would pause them all.
-    const onAnswer = isFirst ? turns.countRemote(tenant, 1) : undefined;
+    const onSettled = isFirst ? turns.countRemote(tenant, 1) : undefined;
     // The tenant's time slice can be far off, so create the promises inside it. A promise that waited would reach V8's
     // old generation, and drag the objects of its attempt there.
     turns.run(tenant, () => {
       turns.count(tenant, acknowledgedDeliveryWeight);
       const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
-      answerWith(onAnswer === undefined ? attempt : attempt.finally(onAnswer), answer);
+      settleWith(onSettled === undefined ? attempt : attempt.finally(onSettled), callbacks);
     });
     return true;
   }
@@ -202,7 +202,7 @@ export class SinkSender {
     }
   }
 
-  #callNode(node: string, id: string, event: KeptEvent): Promise<unknown> {
+  #callNode(node: string, id: string, event: SinkEvent): Promise<unknown> {
     return this.#deps.client().take({ taker: id, event }, toCallOptions(node));
   }
 
@@ -211,7 +211,7 @@ export class SinkSender {
    * attempts in a burst, and the stack traces of a failed call cost ten times as much as the call. So the other node
    * rejects with a string, and equal rejections share one error here.
    */
-  #callNodeForTenant(node: string, id: string, event: KeptEvent): Promise<unknown> {
+  #callNodeForTenant(node: string, id: string, event: SinkEvent): Promise<unknown> {
     const client = this.#deps.client();
     const send = () => client.take({ taker: id, event, readsBusy: true }, toCallOptions(node));
     // The tenant's time slice may run in the context of an unrelated call, whose deadline must not apply.
@@ -226,7 +226,7 @@ export class SinkSender {
 }
 
 /** Passes the result of an attempt to the callbacks. Returns false if no attempt has started. */
-function answerWith(attempt: Promise<unknown> | undefined, { resolve, reject }: SinkAnswer): boolean {
+function settleWith(attempt: Promise<unknown> | undefined, { resolve, reject }: DeliveryCallbacks): boolean {
   attempt?.then(resolve, reject);
   return attempt !== undefined;
 }

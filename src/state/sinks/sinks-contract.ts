@@ -1,9 +1,9 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import type { KeptEvent } from './api.js';
+import type { SinkEvent } from './api.js';
 
 /** The events of a batch that a sink has not accepted, by their indexes in the batch. */
-export interface LeftEvents {
+export interface UnacceptedEvents {
   readonly indexes: readonly number[];
   readonly cause: string | undefined;
 }
@@ -20,9 +20,9 @@ export const sinksContract = defineService('scalebus.takers', {
      * `overloaded` error, which means that the sink has not accepted the event. Older releases neither set nor read
      * that field.
      */
-    take: call<{ readonly taker: string; readonly event: KeptEvent; readonly readsBusy?: true }, string | undefined>(),
+    take: call<{ readonly taker: string; readonly event: SinkEvent; readonly readsBusy?: true }, string | undefined>(),
     /** Delivers a batch of events from a backlog. */
-    takeBatch: call<{ readonly taker: string; readonly events: readonly KeptEvent[] }, LeftEvents>(),
+    takeBatch: call<{ readonly taker: string; readonly events: readonly SinkEvent[] }, UnacceptedEvents>(),
     /** Responds once this node knows all sinks that were registered before the call. */
     refresh: call({ idempotent: true }),
   },

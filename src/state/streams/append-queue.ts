@@ -3,10 +3,10 @@ import { begun, ClusterError, readField } from '../../base/errors.js';
 import { classifyFailure, type FailureClass, isFailover, isTransient } from '../../base/failures.js';
 import { onGrid } from '../../base/time/grid.js';
 import { mayRetry, retry, type RetryPlan } from '../../base/time/retry.js';
-import type { SinkAnswer } from '../sinks/api.js';
+import type { DeliveryCallbacks } from '../sinks/api.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
-import type { AppendResult, AppendWishes, NewRecord } from './stream-host.js';
+import type { AppendResult, AppendHints, NewRecord } from './stream-host.js';
 
 /** Maximum number of records in one call to the leader. `bytesMax` limits their total size. */
 const recordsMax = 4096;
@@ -14,12 +14,12 @@ const bytesMax = 1024 * 1024;
 /** Maximum number of queued records. Further appends fail with `overloaded`. */
 const waitingMax = 65_536;
 /** How long a batch is retried while the stream gets a new leader. */
-const takeOverMs = 20_000;
+const failoverWaitMs = 20_000;
 const retryMs = 50;
 /** Interval at which a call in flight checks whether the stream has a new leader. */
-const lookMs = 250;
+const leaderCheckMs = 250;
 
-interface Waiting {
+interface QueuedRecord {
   readonly resolve: (receipt: AppendReceipt) => void;
   readonly reject: (error: unknown) => void;
   readonly record: NewRecord;
@@ -28,7 +28,7 @@ interface Waiting {
 }
 
 /** A batch of records, and the state of the attempts to append it. */
-interface Tries extends AppendWishes {
+interface BatchAttempts extends AppendHints {
   readonly records: readonly NewRecord[];
   /** The error of an earlier attempt with an unknown outcome, which may have stored the records. */
   unknown?: ClusterError;
@@ -58,7 +58,7 @@ interface QueueOptions {
  * the records that arrive meanwhile form the next batch. For an unreplicated stream on this node, records normally
  * bypass the queue.
  *
- * During the failover of a replicated stream, a batch is retried for up to `takeOverMs`. If an attempt may have stored
+ * During the failover of a replicated stream, a batch is retried for up to `failoverWaitMs`. If an attempt may have stored
  * the batch, it is retried only if all records have ids, by which the leader drops duplicates.
  */
 export class AppendQueue {
@@ -70,16 +70,16 @@ export class AppendQueue {
    * Whether the stream is replicated. It is determined for the first record, and again after each failure, because the
    * stream may have gained followers.
    */
-  #hasCopies: boolean | undefined;
-  readonly #waiting: Waiting[] = [];
+  #isReplicated: boolean | undefined;
+  readonly #waiting: QueuedRecord[] = [];
   #isSending = false;
   /** The call in flight to the leader of a replicated stream on another node. */
-  #asked: { readonly leader: string; readonly reject: (error: ClusterError) => void } | undefined;
+  #inFlight: { readonly leader: string; readonly reject: (error: ClusterError) => void } | undefined;
   /**
    * Cancels the timer that checks for a new leader. The timer runs until it finds no call in flight, so a busy stream
    * does not set one for each call.
    */
-  #cancelLooks: CancelTimer | undefined;
+  #cancelLeaderChecks: CancelTimer | undefined;
 
   constructor(
     stream: string,
@@ -94,7 +94,7 @@ export class AppendQueue {
 
   append(record: NewRecord): Promise<AppendReceipt> {
     return (
-      this.#appendAlone(record) ??
+      this.#appendDirectly(record) ??
       new Promise((resolve, reject) => this.#enqueue({ record, isOnBeat: false, readsReceipt: true, resolve, reject }))
     );
   }
@@ -104,8 +104,8 @@ export class AppendQueue {
    * that the record was batched by `Beat`, so the leader may also wait for the batches that other nodes send on the
    * same beat.
    */
-  add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: SinkAnswer): void {
-    const appended = this.#appendAlone(record);
+  add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: DeliveryCallbacks): void {
+    const appended = this.#appendDirectly(record);
     if (appended === undefined) this.#enqueue({ record, isOnBeat, readsReceipt: false, resolve, reject });
     else appended.then(resolve, reject);
   }
@@ -114,21 +114,21 @@ export class AppendQueue {
    * Appends a record directly if the stream is local and unreplicated, or rejects it if the queue is full. Returns
    * `undefined` if the record must be queued.
    */
-  #appendAlone(record: NewRecord): Promise<AppendReceipt> | undefined {
+  #appendDirectly(record: NewRecord): Promise<AppendReceipt> | undefined {
     if (this.#store !== undefined) return undefined;
-    this.#hasCopies ??= this.#parts.isReplicated(this.#stream);
+    this.#isReplicated ??= this.#parts.isReplicated(this.#stream);
     try {
-      const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
+      const host = this.#isReplicated || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
       if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
     } catch (error) {
-      this.#hasCopies = this.#parts.isReplicated(this.#stream);
-      if (!this.#hasCopies) throw error;
+      this.#isReplicated = this.#parts.isReplicated(this.#stream);
+      if (!this.#isReplicated) throw error;
     }
     if (this.#waiting.length < waitingMax) return undefined;
     return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
   }
 
-  #enqueue(waiting: Waiting): void {
+  #enqueue(waiting: QueuedRecord): void {
     this.#waiting.push(waiting);
     if (!this.#isSending) void this.#send();
   }
@@ -138,21 +138,21 @@ export class AppendQueue {
     // Wait for a microtask, so that the records of the same turn share a batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
-      const batch = this.#take();
+      const batch = this.#takeBatch();
       const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
       const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
       const records = batch.map(({ record }) => record);
-      const tries: Tries = { records, beatOf, isBrief, isRetried: this.#isRetried };
+      const attempts: BatchAttempts = { records, beatOf, isBrief, isRetried: this.#isRetried };
       try {
-        const results = await (this.#store?.(records, () => this.#attempt(tries)) ?? this.#sendBatch(tries));
+        const results = await (this.#store?.(records, () => this.#attempt(attempts)) ?? this.#sendBatch(attempts));
         batch.forEach(({ resolve, reject }, index) => {
           const result = results[index];
-          if (result === undefined) reject(tooFew());
-          else if ('error' in result) reject(errorOfAll(tries, result.error));
+          if (result === undefined) reject(createTooFewReceiptsError());
+          else if ('error' in result) reject(toOverallError(attempts, result.error));
           else resolve(result);
         });
       } catch (error) {
-        for (const { reject } of batch) reject(errorOfAll(tries, error));
+        for (const { reject } of batch) reject(toOverallError(attempts, error));
         // Fail the queued records too. They would wait just as long and fail in the same way, or overtake the records
         // that the writer resends.
         const failsAll = isUnsent(error) || (this.#writerRetries && isTransient(error));
@@ -163,51 +163,51 @@ export class AppendQueue {
   }
 
   readonly #isRetried = (error: unknown): boolean =>
-    this.#writerRetries ? isTransient(error) : this.#hasCopies === true && isFailover(error);
+    this.#writerRetries ? isTransient(error) : this.#isReplicated === true && isFailover(error);
 
   /** Sends a batch. While a replicated stream changes its leader, it is resent if that cannot store records twice. */
-  #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
+  #sendBatch(attempts: BatchAttempts): Promise<readonly AppendResult[]> {
     const { clock, isReplicated } = this.#parts;
     const onRetry = (error: unknown): void => {
-      if (error instanceof ClusterError && classifyAppend(error) === 'unknown') tries.unknown = error;
+      if (error instanceof ClusterError && classifyAppend(error) === 'unknown') attempts.unknown = error;
     };
     const plan: RetryPlan = {
       budget: 'appends',
       pause: retryMs,
-      untilMs: clock.now() + takeOverMs,
-      isIdempotent: tries.records.every(({ head }) => head.id !== undefined),
+      untilMs: clock.now() + failoverWaitMs,
+      isIdempotent: attempts.records.every(({ head }) => head.id !== undefined),
       classify: (error) => {
-        this.#hasCopies ||= isReplicated(this.#stream);
-        return this.#hasCopies ? classifyAppend(error) : 'final';
+        this.#isReplicated ||= isReplicated(this.#stream);
+        return this.#isReplicated ? classifyAppend(error) : 'final';
       },
       onRetry,
     };
     return retry(clock, plan, async () => {
       try {
-        const results = await this.#call(tries);
+        const results = await this.#call(attempts);
         if (!results.every((result) => 'error' in result && mayRetry(clock, plan, result.error))) return results;
         const errors = results.flatMap((result) => ('error' in result ? [result.error] : []));
         for (const error of errors) onRetry(error);
-        throw errors[0] ?? tooFew();
+        throw errors[0] ?? createTooFewReceiptsError();
       } finally {
-        this.#asked = undefined;
+        this.#inFlight = undefined;
       }
     });
   }
 
-  async #attempt(tries: Tries): Promise<readonly AppendResult[]> {
-    this.#hasCopies = this.#parts.isReplicated(this.#stream);
+  async #attempt(attempts: BatchAttempts): Promise<readonly AppendResult[]> {
+    this.#isReplicated = this.#parts.isReplicated(this.#stream);
     try {
-      return await this.#call(tries);
+      return await this.#call(attempts);
     } finally {
-      this.#asked = undefined;
+      this.#inFlight = undefined;
     }
   }
 
-  #call(tries: Tries): Promise<readonly AppendResult[]> {
+  #call(attempts: BatchAttempts): Promise<readonly AppendResult[]> {
     const { self, hostOf, leaderOf } = this.#parts;
-    const leader = this.#hasCopies === true ? leaderOf(this.#stream) : undefined;
-    const results = hostOf(this.#stream).append(this.#stream, tries.records, tries);
+    const leader = this.#isReplicated === true ? leaderOf(this.#stream) : undefined;
+    const results = hostOf(this.#stream).append(this.#stream, attempts.records, attempts);
     return leader === undefined || leader === self ? results : this.#unlessDeposed(leader, results);
   }
 
@@ -215,27 +215,27 @@ export class AppendQueue {
    * Rejects early if the leader stops responding and is replaced while its link stays open. Otherwise all later records
    * would wait for the deadline of this call.
    */
-  #unlessDeposed<T>(leader: string, answer: Promise<T>): Promise<T> {
-    this.#cancelLooks ??= onGrid(this.#parts.clock, lookMs, () => this.#look());
+  #unlessDeposed<T>(leader: string, response: Promise<T>): Promise<T> {
+    this.#cancelLeaderChecks ??= onGrid(this.#parts.clock, leaderCheckMs, () => this.#checkLeader());
     return new Promise((resolve, reject) => {
-      this.#asked = { leader, reject };
-      answer.then(resolve, reject);
+      this.#inFlight = { leader, reject };
+      response.then(resolve, reject);
     });
   }
 
-  #look(): void {
+  #checkLeader(): void {
     const { leaderOf, isSilent } = this.#parts;
-    const asked = this.#asked;
-    if (asked === undefined) {
-      this.#cancelLooks?.();
-      this.#cancelLooks = undefined;
-    } else if (leaderOf(this.#stream) !== asked.leader && isSilent(asked.leader)) {
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined) {
+      this.#cancelLeaderChecks?.();
+      this.#cancelLeaderChecks = undefined;
+    } else if (leaderOf(this.#stream) !== inFlight.leader && isSilent(inFlight.leader)) {
       const text = `stream ${this.#stream} changed its leader; the records may or may not be stored`;
-      asked.reject(new ClusterError('link-lost', text));
+      inFlight.reject(new ClusterError('link-lost', text));
     }
   }
 
-  #take(): readonly Waiting[] {
+  #takeBatch(): readonly QueuedRecord[] {
     let bytes = 0;
     let count = 0;
     for (const { record } of this.#waiting) {
@@ -251,12 +251,12 @@ export class AppendQueue {
  * Returns the error for all attempts together. The last error alone could claim that nothing was stored, although an
  * earlier attempt may have succeeded.
  */
-function errorOfAll({ unknown }: Tries, last: unknown): unknown {
+function toOverallError({ unknown }: BatchAttempts, last: unknown): unknown {
   if (unknown === undefined) return last;
   return isUnsent(last) ? unknown : begun(ClusterError.from(last, 'internal'));
 }
 
-function tooFew(): ClusterError {
+function createTooFewReceiptsError(): ClusterError {
   return new ClusterError('protocol', 'the leader of the stream sent too few receipts');
 }
 

@@ -7,10 +7,10 @@ import { dueNowMs } from '../../base/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
 import type { Sinks } from '../sinks/api.js';
 import {
-  type LaterEvent,
-  laterEventToBytes,
-  lookMs,
-  readLaterEvent,
+  type ScheduledEvent,
+  scheduledEventToBytes,
+  timerDelayMaxMs,
+  readScheduledEvent,
   scheduledMax,
   type SchedulerParts,
   sortKeys,
@@ -19,7 +19,7 @@ import {
 /** The placement role that stores scheduled events. It has one slot, so that they keep their order. */
 export const laterRole = '$later';
 
-export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
+export interface ReplicatedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
   readonly placement: Placement;
   readonly sinks: Pick<Sinks, 'keepOutput'>;
   /** An id that is unique for each start of the node. */
@@ -27,22 +27,22 @@ export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'cod
 }
 
 /** Timeout for storing an event. It is longer than a failover. */
-const scheduleMs = 15_000;
+const scheduleTimeoutMs = 15_000;
 const retryMs = 100;
 
 /**
  * Implements `publishAt` with replication, by storing each event as a key of a strict placement role. The key is
  * deleted only when the sinks of its topic have the event.
  */
-export class CopiedScheduler {
-  readonly #parts: CopiedSchedulerParts;
+export class ReplicatedScheduler {
+  readonly #parts: ReplicatedSchedulerParts;
   readonly #alarm: Alarm;
   #role: PlacedRole | undefined;
   /** The keys of the scheduled events, by due time. Empty unless this node owns the slot. */
   #waiting = new TimerQueue<string>();
   #lastNumber = 0;
 
-  constructor(parts: CopiedSchedulerParts) {
+  constructor(parts: ReplicatedSchedulerParts) {
     this.#parts = parts;
     this.#alarm = new Alarm(parts.clock, () => this.#publishDue());
   }
@@ -60,12 +60,12 @@ export class CopiedScheduler {
   }
 
   /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a replica is full. */
-  async schedule(event: LaterEvent, atMs: number): Promise<void> {
+  async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
     const { placement, life } = this.#parts;
-    const body = laterEventToBytes(event, this.#parts);
+    const body = scheduledEventToBytes(event, this.#parts);
     this.join();
     const key = `${atMs} ${(this.#lastNumber += 1)} ${life}`;
-    await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleMs });
+    await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleTimeoutMs });
   }
 
   stop(): void {
@@ -77,8 +77,8 @@ export class CopiedScheduler {
     if (waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
     }
-    const fault = this.#role?.findRoomFault?.(0);
-    if (fault !== undefined) throw fault;
+    const capacityError = this.#role?.findRoomFault?.(0);
+    if (capacityError !== undefined) throw capacityError;
     const confirmed = (): void => {
       waiting.add(Number(key.split(' ')[0]), key);
       this.#setAlarm(0);
@@ -92,11 +92,13 @@ export class CopiedScheduler {
     this.#setAlarm(0);
   }
 
-  #setAlarm(leastMs: number): void {
+  #setAlarm(delayMinMs: number): void {
     if (this.#waiting.size === 0) return;
     const { clock } = this.#parts;
-    clock.expect?.(this.#waiting.nextMs, lookMs);
-    this.#alarm.set(after(clock.now(), Math.min(lookMs, Math.max(leastMs, this.#waiting.nextMs - dueNowMs(clock)))));
+    clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
+    this.#alarm.set(
+      after(clock.now(), Math.min(timerDelayMaxMs, Math.max(delayMinMs, this.#waiting.nextMs - dueNowMs(clock)))),
+    );
   }
 
   #publishDue(): void {
@@ -111,7 +113,7 @@ export class CopiedScheduler {
 
   async #publish(role: PlacedRole, key: string): Promise<void> {
     const { sinks, codec, logger } = this.#parts;
-    const { topic, encoded, headers } = readLaterEvent(role.read(key) ?? emptyBytes);
+    const { topic, encoded, headers } = readScheduledEvent(role.read(key) ?? emptyBytes);
     try {
       const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
       if (outcome.kind === 'retry') return;

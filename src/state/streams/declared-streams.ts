@@ -18,7 +18,7 @@ interface Declared {
  * Interval of the check for removed streams. Polling is needed, because the directory does not notify when it drops a
  * stream.
  */
-const lookMs = 1000;
+const pollIntervalMs = 1000;
 
 /** Recreates the stream of a running resource after somebody has removed it. */
 export class DeclaredStreams {
@@ -30,14 +30,14 @@ export class DeclaredStreams {
   constructor(host: FeatureHost, streams: NodeStreams) {
     this.#host = host;
     this.#streams = streams;
-    streams.afterRemoval = async (name) => this.#look(name);
+    streams.afterRemoval = async (name) => this.#recreateIfMissing(name);
   }
 
   add(name: string, define: Declared['define']): RunningResource {
     const declared: Declared = { define };
     this.#all.set(name, declared);
-    this.#cancelTimer ??= onGrid(this.#host.parts.clock, lookMs, () => {
-      for (const one of this.#all.keys()) void this.#look(one);
+    this.#cancelTimer ??= onGrid(this.#host.parts.clock, pollIntervalMs, () => {
+      for (const one of this.#all.keys()) void this.#recreateIfMissing(one);
     });
     return {
       trouble: () => (this.#streams.isMissing(name) ? declared.fault : undefined),
@@ -50,13 +50,13 @@ export class DeclaredStreams {
     };
   }
 
-  #look(name: string): Promise<void> | undefined {
+  #recreateIfMissing(name: string): Promise<void> | undefined {
     const declared = this.#all.get(name);
     if (declared === undefined || !this.#streams.isMissing(name)) return undefined;
-    return (declared.making ??= this.#make(name, declared).finally(() => (declared.making = undefined)));
+    return (declared.making ??= this.#recreate(name, declared).finally(() => (declared.making = undefined)));
   }
 
-  async #make(name: string, declared: Declared): Promise<void> {
+  async #recreate(name: string, declared: Declared): Promise<void> {
     try {
       if (!(await dataOwnersOf(this.#host).stillExists(`stream/${name}`)) || this.#all.get(name) !== declared) return;
       await declared.define();

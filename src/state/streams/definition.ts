@@ -4,7 +4,7 @@ import { type Partition, partitionName, partitionsMax } from '../../base/partiti
 import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
-import { partitionOf, resolveKeeping, syncOf } from './keeping.js';
+import { partitionOf, resolveReplication, syncOf } from './keeping.js';
 import { streamFields, streamName, type StreamSettings } from './options.js';
 
 /** Throws `invalid-options` unless `name` is a valid name of a stream or a consumer. */
@@ -19,7 +19,7 @@ export function checkStreamName(what: string, name: unknown): void {
  * serialize identically.
  */
 export function checkDefinition(given: StreamSettings): StreamDefinition {
-  return resolveKeeping(readDefinition(given), { usual: undefined });
+  return resolveReplication(readDefinition(given), { usual: undefined });
 }
 
 /** Like `checkDefinition`, but leaves `copies` and `strict` as they are given. */
@@ -35,7 +35,7 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
     ...(retention === undefined ? undefined : { retention }),
     ...(whenFull === 'drop-oldest' ? undefined : { whenFull }),
     ...(sync === 'always' ? undefined : { sync }),
-    ...checkCopies(checked),
+    ...checkReplication(checked),
     ...withoutUndefined({ partitions, keyLevels }),
   };
 }
@@ -60,7 +60,7 @@ export function checkGroupName(name: string): void {
  * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `known` is one of its
  * partitions.
  */
-export function checkSameKey(stream: string, known: Partition | undefined, given: StreamDefinition): void {
+export function checkSamePartitioning(stream: string, known: Partition | undefined, given: StreamDefinition): void {
   const there = { partitions: known?.count, keyLevels: known?.keyLevels };
   for (const name of ['partitions', 'keyLevels'] as const) {
     if (given[name] === undefined || given[name] === there[name]) continue;
@@ -78,7 +78,7 @@ export function retentionOf(definition: StreamDefinition): Partial<StreamRetenti
   return { ...retention, ...withoutUndefined({ bytes: divide(retention.bytes), events: divide(retention.events) }) };
 }
 
-function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefinition {
+function checkReplication({ copies, strict, sync }: StreamDefinition): StreamDefinition {
   if (strict === true && copies === 1) throw optionError('copies', 'give 2 or 3 for a strict stream', copies);
   if (strict === true && sync !== 'always') throw optionError('sync', "give 'always' for a strict stream", sync);
   return { ...(copies !== undefined && { copies }), ...(strict !== undefined && { strict }) };

@@ -6,7 +6,7 @@ import type { Claim, Sinks } from '../sinks/api.js';
 import { partitionOf } from './keeping.js';
 import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 
-const lookMs = 1000;
+const pollIntervalMs = 1000;
 
 /**
  * Registers streams as sinks on behalf of leaders without replication, which register nothing themselves. These streams
@@ -20,7 +20,7 @@ export class ForeignSinks {
   readonly #unlisten: readonly Unlisten[];
   readonly #forgetRemoved: (name: string) => Promise<void>;
   /** The streams for which a query to the leader is in flight. */
-  readonly #asked = new Set<string>();
+  readonly #querying = new Set<string>();
   /** The unreplicated streams whose leader was seen running without them. */
   readonly #missing = new Set<string>();
   readonly #logger: Logger;
@@ -40,41 +40,41 @@ export class ForeignSinks {
     this.#sinks = sinks;
     this.#logger = logger;
     this.#unlisten = [
-      directory.listen((name) => this.#look(name)),
-      directory.listenToNodes(() => this.#lookAtAll()),
+      directory.listen((name) => this.#reconcile(name)),
+      directory.listenToNodes(() => this.#reconcileAll()),
       // Poll, because the directory does not notify when it drops a replicated stream.
-      onGrid(clock, lookMs, () => {
-        for (const name of this.#claims.keys()) this.#look(name);
+      onGrid(clock, pollIntervalMs, () => {
+        for (const name of this.#claims.keys()) this.#reconcile(name);
       }),
     ];
-    this.#lookAtAll();
+    this.#reconcileAll();
   }
 
   stop(): void {
     for (const unlisten of this.#unlisten) unlisten();
   }
 
-  #lookAtAll(): void {
-    for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
+  #reconcileAll(): void {
+    for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#reconcile(name);
   }
 
   /**
    * Checks with a running leader whether its absent stream was removed. The leader may have crashed in the middle of a
    * removal.
    */
-  #askLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
-    if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
-    this.#asked.add(name);
+  #queryLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
+    if (this.#querying.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
+    this.#querying.add(name);
     // Warn only about an unreplicated stream. A replicated one is gone only if somebody has removed it.
     if (term === undefined) this.#missing.add(name);
-    void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
+    void this.#forgetRemoved(name).finally(() => this.#querying.delete(name));
   }
 
-  #look(name: string): void {
+  #reconcile(name: string): void {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
     // A stream stays a sink while its leader is offline.
-    if (place?.present === false) return known && this.#askLeader(name, place);
+    if (place?.present === false) return known && this.#queryLeader(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =
         'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data directory again';

@@ -9,13 +9,13 @@ import {
   completeSettings,
   type ConsumerSettings,
   hasSameTopics,
-  isAll,
+  matchesAllTopics,
   type StoredSettings,
   withoutHistory,
 } from './consumers/consumer-options.js';
 import {
   addProgress,
-  cutProgress,
+  truncateProgress,
   findAddedTopics,
   findResumption,
   planAddedTopics,
@@ -24,10 +24,10 @@ import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
 import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
 import { textOf } from './definition.js';
 import { BeatJoin } from './copies/beat-join.js';
-import { partitionOf, syncOf, toShown } from './keeping.js';
+import { partitionOf, syncOf, toPublicDefinition } from './keeping.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
-import { type Life, LogLives } from './lives/log-lives.js';
+import { type LogGeneration, LogGenerations } from './lives/log-lives.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
@@ -53,7 +53,7 @@ import { readRestoredMs } from '../../host/restore-note.js';
  * Appends a record that a consumer could not handle to a dead-letter stream. `source` is the definition of the original
  * stream.
  */
-export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
+export type AppendDeadLetter = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
 
 const noConsumers: ReadonlyMap<string, ConsumerCoordinator> = new Map();
 
@@ -67,7 +67,7 @@ const reasonLengthMax = 1000;
  * How far back a topic starts that is added to a consumer with `from: 'new'`. During a deployment, a new version may
  * publish on the topic for this long before it first subscribes to it.
  */
-const deployMs = 3_600_000;
+const deployWindowMs = 3_600_000;
 
 /**
  * A stream that this node leads, with its recorder, its consumers and its incoming transfers. `StreamLeader` does the
@@ -86,40 +86,40 @@ export class HostedStream {
   /** True if opening the stream has corrected positions that were beyond the end of the log. */
   readonly hasCorrected: boolean;
   readonly #parts: LocalStreamsParts;
-  readonly #bury: BuryIn;
+  readonly #appendDeadLetter: AppendDeadLetter;
   readonly #state: StreamState;
   readonly #settings: StateTable;
-  /** Created on first use, like `#beat`, `#hold` and `#usedConsumers`, so that an idle stream uses little memory. */
-  #usedOrigins: Origins | undefined;
+  /** Created on first use, like `#beat`, `#hold` and `#lazyConsumers`, so that an idle stream uses little memory. */
+  #lazyOrigins: Origins | undefined;
   #beat: BeatJoin | undefined;
   /** Suspends the trimming of acknowledged records while a consumer changes its topics. */
   #hold: TrimHold | undefined;
   /** Set once the stream is retired. Later requests fail with it. */
   #endError: ClusterError | undefined;
-  #usedConsumers: Map<string, ConsumerCoordinator> | undefined;
+  #lazyConsumers: Map<string, ConsumerCoordinator> | undefined;
   readonly recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
   /** The log's next sequence when this node opened the stream. */
   readonly #openedAt: number;
-  readonly #lives: LogLives;
+  readonly #generations: LogGenerations;
 
-  constructor(leader: StreamLeader, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
+  constructor(leader: StreamLeader, parts: LocalStreamsParts, appendDeadLetter: AppendDeadLetter, early?: EarlyFeed) {
     this.leader = leader;
     this.#openedAt = leader.log.next;
     this.#parts = parts;
-    this.#bury = bury;
+    this.#appendDeadLetter = appendDeadLetter;
     this.#state = leader.replicated?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${leader.name}`);
-    this.#lives = new LogLives(leader.name, leader.log, this.#state, parts);
-    leader.useLives(this.#lives);
+    this.#generations = new LogGenerations(leader.name, leader.log, this.#state, parts);
+    leader.useLives(this.#generations);
     const origins = this.#state.table(`origins/${leader.name}`);
     const originCount = origins.size;
-    if (originCount > 0) this.#usedOrigins = new Origins(leader, origins, parts.store.damageId);
+    if (originCount > 0) this.#lazyOrigins = new Origins(leader, origins, parts.store.damageId);
     const { topics } = leader.definition;
     this.recorder =
       topics === undefined ? undefined : new StreamRecorder(leader, topics, { ...parts, counts: this.#counts }, early);
     const names = Array.from(this.#settings.entries(), ([name]) => name);
-    const isCut = names.map((name) => this.#cutHistory(name)).includes(true);
+    const isCut = names.map((name) => this.#clampHistory(name)).includes(true);
     for (const name of names) this.#start(name, leader.log.first);
     if (names.length > 0 && this.#positions.has(trimHoldKey)) this.#holdRecords();
     this.hasCorrected =
@@ -136,7 +136,7 @@ export class HostedStream {
   }
 
   get #consumers(): ReadonlyMap<string, ConsumerCoordinator> {
-    return this.#usedConsumers ?? noConsumers;
+    return this.#lazyConsumers ?? noConsumers;
   }
 
   get #positions(): StateTable {
@@ -144,12 +144,12 @@ export class HostedStream {
   }
 
   get #origins(): Origins {
-    this.#usedOrigins ??= new Origins(
+    this.#lazyOrigins ??= new Origins(
       this.leader,
       this.#state.table(`origins/${this.leader.name}`),
       this.#parts.store.damageId,
     );
-    return this.#usedOrigins;
+    return this.#lazyOrigins;
   }
 
   /** Resolves when every node knows whether this stream records topics. */
@@ -166,14 +166,14 @@ export class HostedStream {
 
   async read(request: ReadRequest): Promise<ChunkSource> {
     const id = request.log ?? request.id;
-    if (id !== undefined && id !== this.leader.log.id && id !== this.#lives.id) {
+    if (id !== undefined && id !== this.leader.log.id && id !== this.#generations.id) {
       throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
     const { log, newest, replicated } = this.leader;
     const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs,
-      lives: request.log === undefined ? undefined : this.#lives,
+      lives: request.log === undefined ? undefined : this.#generations,
       newest,
       counts: this.#counts,
       endError: () => this.#endError,
@@ -186,12 +186,12 @@ export class HostedStream {
   /** Opens a reader for the transfer to the hub. It follows the log until the stream is closed. */
   readForHub(request: ReadRequest): ChunkSource {
     const syncs = syncOf(this.definition) !== 'always';
-    return new LogSource(this.leader.log, request, { syncs, lives: this.#lives });
+    return new LogSource(this.leader.log, request, { syncs, lives: this.#generations });
   }
 
   /** Returns the generations of the log, oldest first. */
-  generations(): readonly Life[] {
-    return this.#lives.list();
+  generations(): readonly LogGeneration[] {
+    return this.#generations.list();
   }
 
   /** Returns the first sequence of another log that has not been transferred to this stream yet. */
@@ -281,7 +281,7 @@ export class HostedStream {
       }
       this.#changeTopics(consumer, given);
     }
-    if (request.settings.patterns === undefined && !isAll(given.patterns)) {
+    if (request.settings.patterns === undefined && !matchesAllTopics(given.patterns)) {
       const fields = { stream: this.leader.name, consumer: name, topics: textOf(given.patterns) };
       this.#parts.logger.warn("a program without topics gets only those of its consumer; give '/**' for all", fields);
     }
@@ -318,7 +318,7 @@ export class HostedStream {
     this.#positions.delete(name);
     this.#settings.delete(name);
     consumer.discard(new ClusterError('not-found', `consumer ${name} was removed`));
-    this.#usedConsumers?.delete(name);
+    this.#lazyConsumers?.delete(name);
     this.#trim();
     await storedOrUnknown(this.#state.stored());
   }
@@ -329,11 +329,11 @@ export class HostedStream {
     const listed = [...this.#consumers.values()].filter((consumer) => consumer.name !== '$job');
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
-    const copies = this.leader.replicated?.inSyncFollowers() ?? [];
-    const [copy] = copies;
-    const all = definition.copies === 3 && { copyNodes: copies };
+    const followers = this.leader.replicated?.inSyncFollowers() ?? [];
+    const [copy] = followers;
+    const all = definition.copies === 3 && { copyNodes: followers };
     const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };
-    const shown = toShown(definition);
+    const shown = toPublicDefinition(definition);
     return { name, id: log.id, ...nodes, available: true, definition: shown, first, next, bytes, consumers };
   }
 
@@ -432,7 +432,7 @@ export class HostedStream {
         };
         const stream = partitionOf(this.definition)?.group ?? this.leader.name;
         const { deadLetter = `${stream}.dead.${name}` } = this.#settingsOf(name);
-        return this.#bury(deadLetter, reheadRecord(record, headers), this.definition);
+        return this.#appendDeadLetter(deadLetter, withHeaders(record, headers), this.definition);
       },
       clock: this.#parts.clock,
       logger: this.#parts.logger,
@@ -440,7 +440,7 @@ export class HostedStream {
       counts: this.#counts,
       onPosition: () => this.#trim(),
     });
-    (this.#usedConsumers ??= new Map()).set(name, consumer);
+    (this.#lazyConsumers ??= new Map()).set(name, consumer);
     return consumer;
   }
 
@@ -453,7 +453,7 @@ export class HostedStream {
     if (from === undefined || from.kind === 'start' || patterns === undefined) return undefined;
     // Skip the search if no topic is new. A waiting program retries twice a second, and the search reads the disk.
     if (findAddedTopics(this.#settingsOf(consumer), patterns).length === 0) return undefined;
-    const timeMs = this.#parts.clock.wallMs() - deployMs;
+    const timeMs = this.#parts.clock.wallMs() - deployWindowMs;
     return findStart(this.leader.log, from.kind === 'new' ? { kind: 'time', timeMs } : from);
   }
 
@@ -506,11 +506,11 @@ export class HostedStream {
    * Clamps the positions that a consumer reached with earlier topics to the end of the log. A power failure can lose
    * those records, and new ones then reuse their sequences. Returns true if it has changed anything.
    */
-  #cutHistory(name: string): boolean {
+  #clampHistory(name: string): boolean {
     const known = this.#settingsOf(name);
     const { next } = this.leader.log;
     if (known.earlier?.some(({ position }) => position > next) !== true) return false;
-    this.#putSettings(name, { ...known, earlier: known.earlier.map((one) => cutProgress(one, next)) });
+    this.#putSettings(name, { ...known, earlier: known.earlier.map((one) => truncateProgress(one, next)) });
     return true;
   }
 
@@ -533,9 +533,9 @@ export class HostedStream {
   #trim(isSent = false): void {
     if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !isSent)) return;
     if (this.#hold !== undefined && this.#positions.has(trimHoldKey)) return;
-    let least = Number.POSITIVE_INFINITY;
-    for (const consumer of this.#consumers.values()) least = Math.min(least, consumer.position);
-    this.leader.log.trim(least);
+    let minPosition = Number.POSITIVE_INFINITY;
+    for (const consumer of this.#consumers.values()) minPosition = Math.min(minPosition, consumer.position);
+    this.leader.log.trim(minPosition);
   }
 }
 
@@ -553,7 +553,7 @@ function isSettings(value: unknown): value is StoredSettings {
  * Returns the record of a single-record batch with additional headers, to be stored in another stream. Its id is
  * dropped, because it belongs to the original stream.
  */
-function reheadRecord(batch: RecordBatch, headers: Readonly<Record<string, string>>): NewRecord {
+function withHeaders(batch: RecordBatch, headers: Readonly<Record<string, string>>): NewRecord {
   const cursor = new RecordCursor();
   cursor.open(batch);
   cursor.move();

@@ -11,17 +11,17 @@ import type { ReplicationFactor, ReplicationOption } from '../../host/copies.js'
 import type { StreamDefinition } from './api.js';
 
 /** A stream definition with the internal fields that nodes store. */
-export interface KeptDefinition extends StreamDefinition {
+export interface StoredDefinition extends StreamDefinition {
   /** Set if `copies` and `strict` come from the node option, and are raised with it. */
   readonly inherited?: true;
   /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
-  readonly partition?: KeptPartition;
+  readonly partition?: StoredPartition;
   /** Accompanies `partitions` until the partitions are created; see `Partition.keyAfter`. */
   readonly keyAfter?: readonly string[];
 }
 
 /** A partition with the internal fields that nodes store. */
-export interface KeptPartition extends Partition {
+export interface StoredPartition extends Partition {
   /**
    * Set while the whole stream is being removed. The removal covers all partitions whose `createdMs` is not later than
    * this.
@@ -30,7 +30,7 @@ export interface KeptPartition extends Partition {
 }
 
 /** Returns the partition that a definition describes, if any. */
-export function partitionOf(definition: KeptDefinition): KeptPartition | undefined {
+export function partitionOf(definition: StoredDefinition): StoredPartition | undefined {
   return definition.partition;
 }
 
@@ -44,41 +44,41 @@ interface OtherNode {
 /** The sources of the values that a definition omits. */
 interface Defaults {
   /** The definition of the existing stream, if any. */
-  readonly known?: KeptDefinition | undefined;
+  readonly known?: StoredDefinition | undefined;
   /** The default replication factor, from the node option `copies`. */
   readonly usual: ReplicationFactor | undefined;
 }
 
 /** Returns true if `copies` and `strict` come from the node option. */
-export function isInherited(definition: KeptDefinition): boolean {
+export function isInherited(definition: StoredDefinition): boolean {
   return definition.inherited === true;
 }
 
 /**
  * Fills in `copies` and `strict`. An omitted field keeps the value of the existing stream. Throws `invalid-options`.
  */
-export function resolveKeeping(given: KeptDefinition, { known, usual }: Defaults): KeptDefinition {
-  const rest = withoutKeeping(given);
+export function resolveReplication(given: StoredDefinition, { known, usual }: Defaults): StoredDefinition {
+  const rest = withoutReplication(given);
   if (!isInherited(given) && (given.copies !== undefined || given.strict !== undefined)) {
-    return checkSync({ ...rest, ...completeOwn(given, known ?? {}, usual) });
+    return checkSync({ ...rest, ...completeExplicit(given, known ?? {}, usual) });
   }
-  if (known !== undefined) return checkSync({ ...rest, ...keepingOf(known) });
+  if (known !== undefined) return checkSync({ ...rest, ...replicationOf(known) });
   return usual === undefined ? rest : inherit(rest, usual);
 }
 
-function completeOwn(
+function completeExplicit(
   given: StreamDefinition,
   known: StreamDefinition,
-  usual: ReplicationFactor | undefined,
+  defaultReplicas: ReplicationFactor | undefined,
 ): StreamDefinition {
   const strict = given.strict ?? (known.strict === true && given.copies !== 1);
-  const copies = given.copies ?? largest(known.copies, usual, strict ? 2 : 1);
+  const copies = given.copies ?? largest(known.copies, defaultReplicas, strict ? 2 : 1);
   if (strict) return { copies, strict };
   // Storing `copies: 1` explicitly prevents the node option from adding replicas.
-  return copies > 1 || usual !== undefined || known.copies === 1 ? { copies } : {};
+  return copies > 1 || defaultReplicas !== undefined || known.copies === 1 ? { copies } : {};
 }
 
-function checkSync(definition: KeptDefinition): KeptDefinition {
+function checkSync(definition: StoredDefinition): StoredDefinition {
   const { strict, sync } = definition;
   if (strict !== true || sync === undefined || isInherited(definition)) return definition;
   throw optionError('sync', "give 'always' for a strict stream", sync);
@@ -89,48 +89,48 @@ function largest(...values: readonly (1 | ReplicationFactor | undefined)[]): 1 |
 }
 
 /** Returns the definition as a strict stream with the replication factor of the node option. */
-export function inherit(definition: StreamDefinition, copies: ReplicationFactor): KeptDefinition {
-  return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
+export function inherit(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
+  return { ...withoutReplication(definition), copies, strict: true, inherited: true };
 }
 
 /**
  * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would issue no
  * receipts until then.
  */
-export function inheritCopiesOnly(definition: StreamDefinition, copies: ReplicationFactor): KeptDefinition {
-  return { ...withoutKeeping(definition), copies, inherited: true };
+export function inheritReplicasOnly(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
+  return { ...withoutReplication(definition), copies, inherited: true };
 }
 
-/** Returns true for a result of `inheritCopiesOnly`, which has yet to become strict. */
-export function awaitsStrict(definition: KeptDefinition): boolean {
+/** Returns true for a result of `inheritReplicasOnly`, which has yet to become strict. */
+export function awaitsStrict(definition: StoredDefinition): boolean {
   return isInherited(definition) && definition.strict !== true;
 }
 
 /** Returns true if a stream has no explicit replication settings, and weaker ones than the node option gives. */
-export function isBelow(definition: KeptDefinition, usual: ReplicationFactor): boolean {
+export function isBelowDefault(definition: StoredDefinition, defaultReplicas: ReplicationFactor): boolean {
   if (awaitsStrict(definition)) return true;
-  return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
+  return definition.copies === undefined || (isInherited(definition) && definition.copies < defaultReplicas);
 }
 
 /** Returns true if both definitions have the same `copies` and `strict`. */
-export function isKeptAlike(left: StreamDefinition, right: StreamDefinition): boolean {
+export function hasSameReplication(left: StreamDefinition, right: StreamDefinition): boolean {
   return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
 }
 
 /** The definition without `copies` and `strict`. */
-export function withoutKeeping(definition: KeptDefinition): KeptDefinition {
+export function withoutReplication(definition: StoredDefinition): StoredDefinition {
   const { topics, sources, retention, whenFull, sync, partition } = definition;
   return withoutUndefined({ topics, sources, retention, whenFull, sync, partition });
 }
 
-function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinition {
+function replicationOf({ copies, strict, inherited }: StoredDefinition): StoredDefinition {
   return withoutUndefined({ copies, strict, inherited });
 }
 
 /** Returns the definition in its public form, without internal fields. */
-export function toShown(definition: KeptDefinition): StreamDefinition {
+export function toPublicDefinition(definition: StoredDefinition): StreamDefinition {
   const { copies, strict } = definition;
-  const { partition, ...rest } = withoutKeeping(definition);
+  const { partition, ...rest } = withoutReplication(definition);
   const { count: partitions, keyLevels } = partition ?? {};
   return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
 }
@@ -139,8 +139,8 @@ export function toShown(definition: KeptDefinition): StreamDefinition {
  * Returns the definition that a program of an older release would give for this stream. Such a release supports neither
  * a third replica nor inherited settings.
  */
-export function toEarlier(definition: KeptDefinition): StreamDefinition {
-  if (isInherited(definition) || definition.copies === 1) return withoutKeeping(definition);
+export function toLegacyDefinition(definition: StoredDefinition): StreamDefinition {
+  if (isInherited(definition) || definition.copies === 1) return withoutReplication(definition);
   return definition.copies === 3 ? { ...definition, copies: 2 } : definition;
 }
 
@@ -150,7 +150,9 @@ export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullab
 }
 
 /** Returns the smallest replication factor of these nodes, or `undefined` if one of them does not replicate. */
-export function findCommonCopies(options: readonly (ReplicationOption | undefined)[]): ReplicationFactor | undefined {
+export function findCommonReplicationFactor(
+  options: readonly (ReplicationOption | undefined)[],
+): ReplicationFactor | undefined {
   if (options.length === 0 || options.includes(undefined) || options.includes(1)) return undefined;
   return options.includes(2) ? 2 : 3;
 }
@@ -159,12 +161,12 @@ export function findCommonCopies(options: readonly (ReplicationOption | undefine
  * Returns the default replication factor of a new stream. A node without a data directory passes no `own`, and follows
  * the other nodes. Returns `undefined` while any of them has an older release, which could not hold such replicas.
  */
-export function findUsualCopies(
+export function findDefaultReplicationFactor(
   own: Pick<OtherNode, 'copies'> | undefined,
   others: readonly OtherNode[],
 ): ReplicationFactor | undefined {
   if (findMissingCapability(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
-  return findCommonCopies((own === undefined ? others : [own]).map(({ copies }) => copies));
+  return findCommonReplicationFactor((own === undefined ? others : [own]).map(({ copies }) => copies));
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */

@@ -1,4 +1,4 @@
-import type { BacklogStreams, KeptEvent, ServedStreams } from '../sinks/api.js';
+import type { BacklogStreams, SinkEvent, ServedStreams } from '../sinks/api.js';
 import { AppendQueue } from './append-queue.js';
 import type { NodeStreamParts } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
@@ -7,7 +7,7 @@ import type { NewRecord } from './stream-host.js';
  * Appends the events that the durable publisher delivers to streams and backlogs. They become the same records as
  * events recorded from the bus, but with an id for deduplication.
  */
-export class KeptAppends {
+export class SinkAppender {
   readonly #parts: NodeStreamParts;
   readonly #queues = new Map<string, AppendQueue>();
 
@@ -15,10 +15,10 @@ export class KeptAppends {
     this.#parts = parts;
   }
 
-  readonly append: ServedStreams['append'] = (stream, { event, encoded }, isOnBeat, answer) => {
+  readonly append: ServedStreams['append'] = (stream, { event, encoded }, isOnBeat, callbacks) => {
     const bytes = encoded?.bytes ?? this.#parts.codec.encode(event.value);
     if (encoded !== undefined) encoded.bytes = bytes;
-    this.#queueOf(stream).add(this.#toRecord(event, undefined, bytes), isOnBeat, answer);
+    this.#queueOf(stream).add(this.#toRecord(event, undefined, bytes), isOnBeat, callbacks);
   };
 
   readonly appendToBacklog: BacklogStreams['append'] = (stream, event, isOnBeat, key) => {
@@ -26,7 +26,7 @@ export class KeptAppends {
     return new Promise<void>((resolve, reject) => this.#queueOf(stream).add(record, isOnBeat, { resolve, reject }));
   };
 
-  #toRecord({ topic, headers, source, id }: KeptEvent, key: string | undefined, value: Uint8Array): NewRecord {
+  #toRecord({ topic, headers, source, id }: SinkEvent, key: string | undefined, value: Uint8Array): NewRecord {
     return { topic, head: { source, headers, id, key, edge: this.#parts.edge, missed: undefined }, value };
   }
 

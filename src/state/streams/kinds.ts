@@ -12,7 +12,7 @@ import {
   checkDefinition,
   checkGroupName,
   checkPartitioned,
-  checkSameKey,
+  checkSamePartitioning,
   checkStreamName,
   readDefinition,
 } from './definition.js';
@@ -25,7 +25,7 @@ import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClust
 import { DeclaredStreams } from './declared-streams.js';
 import { findRetentionLoss } from './api/retention-loss.js';
 import type { StreamDefinition } from './api.js';
-import { toShown } from './keeping.js';
+import { toPublicDefinition } from './keeping.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
@@ -66,7 +66,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       if (isDraft !== true || (tenant === undefined && given.partitions === undefined)) return;
       const { streams } = await host.use(streamsRef);
       const known = streams.partitions.find(name)[0]?.partition;
-      if (known !== undefined || streams.definitionOf(name) !== undefined) checkSameKey(name, known, given);
+      if (known !== undefined || streams.definitionOf(name) !== undefined) checkSamePartitioning(name, known, given);
       else if (given.partitions !== undefined) streams.partitions.checkPossible(name);
       if (tenant === undefined) return;
       const { topics = [], partitions = known?.count } = given;
@@ -106,7 +106,7 @@ async function findLoss(
   if (before !== undefined && !isCreated) return findRetentionLoss(read(before), read(after));
   const { streams } = await host.use(streamsRef);
   const known = streams.definitionOf(after.name) ?? streams.partitions.find(after.name)[0]?.place.definition;
-  return known && findRetentionLoss(toShown(known), read(after));
+  return known && findRetentionLoss(toPublicDefinition(known), read(after));
 }
 
 function readSettings({ parts }: FeatureHost, document: ResourceDocument): StreamSettings {

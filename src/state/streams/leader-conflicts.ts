@@ -4,9 +4,9 @@ import type { Logger } from '../../base/logger.js';
 import { retryPauseMs } from '../../base/time/retry.js';
 import type { StreamDefinition } from './api.js';
 import { checkSameDefinition } from './definition.js';
-import { findLifeFork } from './lives/log-lives.js';
+import { findGenerationFork } from './lives/log-lives.js';
 import type { LocalStreams } from './local-streams.js';
-import { isBefore, type StreamDirectory, type StreamPlace } from './stream-directory.js';
+import { outranks, type StreamDirectory, type StreamPlace } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 export interface LeaderConflictsParts {
@@ -30,7 +30,7 @@ const retryMs = 1000;
 export class LeaderConflicts {
   readonly #parts: LeaderConflictsParts;
   /** The handovers in progress, by stream name. */
-  readonly #leaving = new Map<string, Promise<void>>();
+  readonly #handovers = new Map<string, Promise<void>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
 
@@ -41,13 +41,13 @@ export class LeaderConflicts {
   /** Hands a local stream over if another node wins the conflict for it. Resolves after the first attempt. */
   check(name: string): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
-    const running = this.#leaving.get(name);
+    const running = this.#handovers.get(name);
     if (running !== undefined) return running;
     const winner = this.#findWinner(name);
     if (winner === undefined) return Promise.resolve();
-    const leaving = this.#leave(name, winner).finally(() => this.#leaving.delete(name));
-    this.#leaving.set(name, leaving);
-    return leaving;
+    const handover = this.#handOver(name, winner).finally(() => this.#handovers.delete(name));
+    this.#handovers.set(name, handover);
+    return handover;
   }
 
   stop(): void {
@@ -61,12 +61,12 @@ export class LeaderConflicts {
     if (!local.has(name)) return undefined;
     let winner: StreamPlace | undefined;
     for (const place of directory.present(name)) {
-      if (winner === undefined || isBefore(place, winner)) winner = place;
+      if (winner === undefined || outranks(place, winner)) winner = place;
     }
     return winner?.home === self ? undefined : winner;
   }
 
-  async #leave(name: string, winner: StreamPlace): Promise<void> {
+  async #handOver(name: string, winner: StreamPlace): Promise<void> {
     const { home: leader } = winner;
     const { local, findHost, logger } = this.#parts;
     const own = local.definitionOf(name);
@@ -91,7 +91,7 @@ export class LeaderConflicts {
     }
   }
 
-  #report(stream: string, { home: leader, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
+  #report(stream: string, { home: leader, definition: winning, createdMs }: StreamPlace, own: StreamDefinition): void {
     const { clock, logger } = this.#parts;
     const place = { stream, home: leader };
     // A conflict about a new stream is normal for nodes that start together, or apply the same resource.
@@ -100,7 +100,7 @@ export class LeaderConflicts {
       place,
     );
     try {
-      checkSameDefinition(place.stream, kept, own);
+      checkSameDefinition(place.stream, winning, own);
     } catch (error) {
       logger.error('the definition of this node does not count any more: give the same one everywhere', {
         ...place,
@@ -142,7 +142,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   // Skip the shared prefix. A backup from before the stream got followers has the same log id, and the other leader
   // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
-  const shared = id === log.id && lives !== undefined ? findLifeFork(stream.generations(), lives) : 1;
+  const shared = id === log.id && lives !== undefined ? findGenerationFork(stream.generations(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {

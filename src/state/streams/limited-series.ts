@@ -58,12 +58,12 @@ export class LimitedSeries<Label extends string = string> {
       this.#count(row, events);
       if (!row.isOwn) sharedLabels = row.labels;
       for (const [name, value] of Object.entries(values)) {
-        if (row.isOwn) this.#show(row.labels, name, value);
+        if (row.isOwn) this.#setGauge(row.labels, name, value);
         else largest.set(name, Math.max(value, largest.get(name) ?? 0));
       }
     }
     for (const row of before.values()) this.#close(row);
-    for (const [name, value] of largest) this.#show(sharedLabels, name, value);
+    for (const [name, value] of largest) this.#setGauge(sharedLabels, name, value);
   }
 
   #open(labels: MetricLabels): Row {
@@ -83,7 +83,7 @@ export class LimitedSeries<Label extends string = string> {
     }
   }
 
-  #show(labels: MetricLabels, value: string, number: number): void {
+  #setGauge(labels: MetricLabels, value: string, number: number): void {
     const known = this.#names.values[value];
     if (known !== undefined) this.#metrics.gauge(known.name, known.help, labels).set(number);
   }
@@ -91,7 +91,7 @@ export class LimitedSeries<Label extends string = string> {
   #close({ labels, isOwn, copied }: Row): void {
     const { events, values } = this.#names;
     // Some metrics backends cannot remove a series, so set it to 0 first.
-    for (const value of Object.keys(values)) this.#show(labels, value, 0);
+    for (const value of Object.keys(values)) this.#setGauge(labels, value, 0);
     if (!isOwn) return;
     this.#ownCount -= 1;
     for (const { name } of Object.values(values)) this.#metrics.forget?.(name, labels);

@@ -7,19 +7,19 @@ import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ReceivedRecord } from './machine/packed-records.js';
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
-import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
-import { type BuryIn, HostedStream } from './hosted-stream.js';
+import type { ReplicatedStorage, LocalStreamsParts, ReplicatedStreamManager } from './stream-context.js';
+import { type AppendDeadLetter, HostedStream } from './hosted-stream.js';
 import {
   awaitsStrict,
   checkChangeable,
   inherit,
-  inheritCopiesOnly,
-  isBelow,
+  inheritReplicasOnly,
+  isBelowDefault,
   isInherited,
-  isKeptAlike,
+  hasSameReplication,
   partitionOf,
-  resolveKeeping,
-  withoutKeeping,
+  resolveReplication,
+  withoutReplication,
 } from './keeping.js';
 import { ClosedStreams } from './opening/closed-streams.js';
 import { LostDefinitions } from './opening/lost-definitions.js';
@@ -39,7 +39,7 @@ import type { StartPoint } from './reading/start-point.js';
 import { reportMissingFiles } from './report-drops.js';
 import type {
   AppendResult,
-  AppendWishes,
+  AppendHints,
   ChunkSource,
   ConsumerRequest,
   MemberPort,
@@ -62,7 +62,7 @@ import { StreamMetrics } from './stream-metrics.js';
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
 
 /** A log up to this size can be replicated with a single message. */
-const quickCopyBytes = 1024 * 1024;
+const quickReplicationBytes = 1024 * 1024;
 
 /**
  * The streams that this node leads. It is the local implementation of `StreamHost`, called by this node's programs and
@@ -74,7 +74,7 @@ const quickCopyBytes = 1024 * 1024;
  * - _Retired_ (`#retired`): it has lost a conflict with another leader, and is handing its records over.
  * - _Closed_ (`closed`) for a change or a removal. If the disk fails, that step is retried.
  *
- * A replicated stream is managed by `#copies`, which calls `host` and `unhost` when this node gains and loses the
+ * A replicated stream is managed by `#replicated`, which calls `host` and `unhost` when this node gains and loses the
  * leadership.
  *
  * Changes of definitions run one at a time. A request for a stream that is not open fails with `unavailable` if the
@@ -87,7 +87,7 @@ export class LocalStreams implements StreamHost {
   readonly #streams = new Map<string, HostedStream>();
   #transfersOf: TransfersOf = () => Promise.resolve({});
   /** The manager of replicated streams. `undefined` until `useReplicatedStreams` is called during the start. */
-  #copies: StreamsWithCopies | undefined;
+  #replicated: ReplicatedStreamManager | undefined;
   #isStopped = false;
   readonly leaderParts: LeaderParts;
   readonly scheduler: Scheduler;
@@ -101,7 +101,7 @@ export class LocalStreams implements StreamHost {
   readonly #lost: LostDefinitions;
   readonly #capacity: StreamCapacity;
   readonly closed: ClosedStreams;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
@@ -122,7 +122,7 @@ export class LocalStreams implements StreamHost {
   async start(): Promise<void> {
     const held = this.#parts.store.table(heldTable);
     await this.closed.resume((name) => this.#rows.has(name) || held.has(name));
-    await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#openAgain(name)));
+    await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#openAfterRestart(name)));
     this.#metrics.start();
   }
 
@@ -169,18 +169,18 @@ export class LocalStreams implements StreamHost {
     this.#transfersOf = transfersOf;
   }
 
-  useReplicatedStreams(copies: StreamsWithCopies): void {
-    this.#copies = copies;
+  useReplicatedStreams(replicated: ReplicatedStreamManager): void {
+    this.#replicated = replicated;
   }
 
   /** Serves a replicated stream as its leader, until `unhost`. */
-  async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
+  async host(name: string, definition: StreamDefinition, storage: ReplicatedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
     return leader.openFor(async () => {
       const sinceMs = await findLastTime(storage.ownLog);
       const early = storage.findEarlyFeed();
-      const stream = new HostedStream(leader, this.#parts, this.#bury, early);
+      const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, early);
       this.#streams.set(name, stream);
       const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
       if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
@@ -197,7 +197,7 @@ export class LocalStreams implements StreamHost {
 
   /** Returns true if this node has a replica of the stream. */
   holdsReplica(name: string): boolean {
-    return this.#copies?.has(name) === true;
+    return this.#replicated?.has(name) === true;
   }
 
   /** Returns true while an unreplicated stream, or one that is being deleted, has its files on this node. */
@@ -209,7 +209,7 @@ export class LocalStreams implements StreamHost {
    * Returns true if this node has recorded the removal of the stream with this id, and has no records under that name.
    */
   isRemoved(name: string, id: string): boolean {
-    const isNoted = this.#copies?.isRemoved(id) === true || this.closed.listed.has(name, id);
+    const isNoted = this.#replicated?.isRemoved(id) === true || this.closed.listed.has(name, id);
     return isNoted && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
   }
 
@@ -267,31 +267,31 @@ export class LocalStreams implements StreamHost {
     // A removal by an older release, or corruption, may have left consumers behind.
     if (!this.#hasRecords(name) && isStarting?.() !== true) store.write(listStateDeletions(store, name));
     if (
-      this.#copies !== undefined &&
+      this.#replicated !== undefined &&
       !this.#lost.has(name) &&
-      ((definition.copies ?? 1) > 1 || this.#copies.has(name))
+      ((definition.copies ?? 1) > 1 || this.#replicated.has(name))
     ) {
-      await this.#copies.create(name, definition);
+      await this.#replicated.create(name, definition);
       await this.#streams.get(name)?.ready();
       return;
     }
     // A log whose definition was lost is opened unreplicated, and gets its followers afterwards.
     const isLater = (definition.copies ?? 1) > 1;
     const row = {
-      definition: isLater ? withoutKeeping(definition) : definition,
+      definition: isLater ? withoutReplication(definition) : definition,
       createdMs: this.#parts.clock.wallMs(),
     };
     writeRow(this.#rows, name, row);
     const stream = await this.#open(name, row);
     await this.#parts.store.stored();
-    if (isLater) await this.#inTurn(() => this.#change(name, definition));
+    if (isLater) await this.#serialize(() => this.#change(name, definition));
     await stream.ready();
   }
 
   update(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
-    return this.#inTurn(() => {
+    return this.#serialize(() => {
       const known = this.#find(name).definition;
-      const definition = resolveKeeping(onlyRaises ? raiseDefinition(known, given) : given, {
+      const definition = resolveReplication(onlyRaises ? raiseDefinition(known, given) : given, {
         known,
         usual: this.#parts.usualCopies?.(),
       });
@@ -303,14 +303,17 @@ export class LocalStreams implements StreamHost {
    * Raises a stream that this node leads to the replication factor of the node option. A large stream becomes strict
    * only in a later call, once a follower has caught up. Resolves with false if nothing has changed.
    */
-  raiseReplicationFactor(name: string, usual: ReplicationFactor): Promise<boolean> {
-    return this.#inTurn(async () => {
+  raiseReplicationFactor(name: string, defaultReplicas: ReplicationFactor): Promise<boolean> {
+    return this.#serialize(async () => {
       const leader = this.#streams.get(name)?.leader;
-      if (leader === undefined || !isBelow(leader.definition, usual)) return false;
+      if (leader === undefined || !isBelowDefault(leader.definition, defaultReplicas)) return false;
       const { definition: known, log, replicated } = leader;
       if (awaitsStrict(known) && replicated?.inSyncFollowers().length === 0) return false;
-      const isSlow = known.copies === undefined && log.bytes > quickCopyBytes;
-      await this.#change(name, (isSlow ? inheritCopiesOnly : inherit)(known, known.copies === 3 ? 3 : usual));
+      const isSlow = known.copies === undefined && log.bytes > quickReplicationBytes;
+      await this.#change(
+        name,
+        (isSlow ? inheritReplicasOnly : inherit)(known, known.copies === 3 ? 3 : defaultReplicas),
+      );
       return true;
     });
   }
@@ -318,10 +321,10 @@ export class LocalStreams implements StreamHost {
   async #change(name: string, definition: StreamDefinition): Promise<void> {
     const stream = this.#find(name);
     if (textOf(definition) === textOf(stream.definition)) return;
-    if (!isKeptAlike(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
+    if (!hasSameReplication(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
     this.owners?.noteChange(name, stream.definition, definition);
-    if (this.holdsReplica(name)) await this.#copies?.redefine(name, definition);
-    else if ((definition.copies ?? 1) > 1) await this.#addCopies(name, stream, definition);
+    if (this.holdsReplica(name)) await this.#replicated?.redefine(name, definition);
+    else if ((definition.copies ?? 1) > 1) await this.#addReplicas(name, stream, definition);
     else await this.#reopen(name, stream, definition);
     const updated = this.#find(name);
     await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.leader.stored(), updated.ready()]));
@@ -335,11 +338,11 @@ export class LocalStreams implements StreamHost {
     await this.#openClosed(name, { ...row, stoppedMs }, leader.log);
   }
 
-  async #addCopies(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
+  async #addReplicas(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
     const stored = this.#stored(name);
     const { log } = stream.leader;
     try {
-      await this.#copies?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
+      await this.#replicated?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
         const error = new ClusterError('unavailable', `stream ${name} gets its replicas`);
         if (this.#streams.get(name) !== stream) throw error;
         this.#parts.directory.claim(name, { definition, createdMs: stored.createdMs, term: 0 });
@@ -366,8 +369,8 @@ export class LocalStreams implements StreamHost {
   }
 
   async remove(name: string): Promise<void> {
-    if (this.#copies?.has(name) === true) {
-      await this.#copies.remove(name);
+    if (this.#replicated?.has(name) === true) {
+      await this.#replicated.remove(name);
       return;
     }
     const stream = this.#find(name);
@@ -423,7 +426,7 @@ export class LocalStreams implements StreamHost {
   async append(
     name: string,
     records: readonly ReceivedRecord[],
-    { beatOf }: AppendWishes = {},
+    { beatOf }: AppendHints = {},
   ): Promise<readonly AppendResult[]> {
     const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
     if (others !== undefined) await others;
@@ -517,7 +520,7 @@ export class LocalStreams implements StreamHost {
    * Opens a stream after a restart. After a crash, an empty stream has no record that shows when it stopped recording,
    * so its gap starts at its creation.
    */
-  async #openAgain(name: string): Promise<void> {
+  async #openAfterRestart(name: string): Promise<void> {
     const stored = this.#stored(name);
     const stream = await this.#open(name, stored);
     const { first, next } = stream.leader.log;
@@ -541,7 +544,7 @@ export class LocalStreams implements StreamHost {
     const leader = new StreamLeader(name, definition, log, this.leaderParts);
     const stream = await openStream(leader, this.#parts, {
       stoppedMs,
-      bury: this.#bury,
+      bury: this.#appendDeadLetter,
       isStopped: () => this.#isStopped,
     });
     this.#streams.set(name, stream);
@@ -555,10 +558,10 @@ export class LocalStreams implements StreamHost {
    * Appends a record to a dead-letter stream. That stream is created on first use, with the replication factor of its
    * source.
    */
-  readonly #bury: BuryIn = async (name, record, source) => {
+  readonly #appendDeadLetter: AppendDeadLetter = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
     const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
-    if (host === undefined) await this.create(name, resolveKeeping(own, { usual: this.#parts.usualCopies?.() }));
+    if (host === undefined) await this.create(name, resolveReplication(own, { usual: this.#parts.usualCopies?.() }));
     const [result] = await (host ?? this).append(name, [record]);
     if (result !== undefined && 'error' in result) throw result.error;
   };

@@ -21,19 +21,26 @@ import type {
   StreamOpenOptions,
   Streams,
 } from './api.js';
-import { AloneTurns } from './consumers/alone-turns.js';
+import { ExclusiveTurns } from './consumers/alone-turns.js';
 import { isDiskError } from './copies/disk-trouble.js';
 import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { AppendQueue, type StoreBatch } from './append-queue.js';
 import { createBacklogStreams } from './backlog-streams.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
-import { KeptAppends } from './kept-appends.js';
+import { SinkAppender } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
-import type { CopiedScheduler } from './copied-scheduler.js';
+import type { ReplicatedScheduler } from './copied-scheduler.js';
 import { LeaderConflicts } from './leader-conflicts.js';
-import { isKeptAlike, type KeptDefinition, partitionOf, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
-import { listOtherFields, raiseDefinition } from './raise-definition.js';
+import {
+  hasSameReplication,
+  type StoredDefinition,
+  partitionOf,
+  resolveReplication,
+  toPublicDefinition,
+  withoutReplication,
+} from './keeping.js';
+import { listDifferingFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
 import { ReadingCapacity } from './reading/reading-capacity.js';
 import { NodeStream } from './node-stream.js';
@@ -66,7 +73,7 @@ export interface NodeStreamsParts
   /** Resolves with a node that the registry lists for a strict stream, and that is not declared lost. */
   readonly findListedNode?: (stream: string) => Promise<string | undefined>;
   /** The replicated scheduler for `publishAt`. Set only with replication. */
-  readonly scheduler?: Pick<CopiedScheduler, 'schedule'> | undefined;
+  readonly scheduler?: Pick<ReplicatedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   /** Aborted when the shutdown of the node begins. */
@@ -96,16 +103,22 @@ export interface Collector {
  * - `has-partitions`: it has partitions under that name.
  * - `awayLeader`: it knows an offline leader of this partition.
  */
-type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it' | 'has-partitions' | { readonly awayLeader: string };
+type StreamPresence =
+  | 'none'
+  | 'remembers'
+  | 'creates'
+  | 'may-have-it'
+  | 'has-partitions'
+  | { readonly awayLeader: string };
 
 /** How long a new leader waits until every peer knows of it. A slower peer learns it later. */
 const claimWaitMs = 2000;
 /**
  * How long `remove` waits for a resource to recreate its stream. The nodes of a resource check for it once a second.
  */
-const remakeWaitMs = 4000;
+const recreateWaitMs = 4000;
 /** Timeout of one round of queries, to the nodes or the registry, about a stream that this node does not know. */
-const answerWaitMs = 2000;
+const queryTimeoutMs = 2000;
 /**
  * How long `open` keeps querying while a node that may have the stream starts or stops. It is bounded, because programs
  * that start together rely on `not-found`.
@@ -118,7 +131,7 @@ const replicaWaitMs = 5000;
 const creatorWaitMs = 15_000;
 /** How long a call waits for the registry to say whether all replicas of a leaderless stream are declared lost. */
 const registryWaitMs = 250;
-const askAgainMs = 100;
+const pollIntervalMs = 100;
 const openNames = new Set(['wait', 'waitMs', 'signal']);
 
 /**
@@ -157,9 +170,9 @@ export class NodeStreams implements Streams {
     this.#parts = parts;
     const { self, edge, codec, decoder, clock, logger } = parts;
     this.#startedAtMs = clock.now();
-    const hasCopies = (stream: string): boolean => parts.directory.find(stream)?.term !== undefined;
+    const isReplicated = (stream: string): boolean => parts.directory.find(stream)?.term !== undefined;
     this.#streamParts = {
-      turns: new AloneTurns(parts.clock),
+      turns: new ExclusiveTurns(parts.clock),
       bus: parts.bus,
       contexts: parts.contexts,
       concerns: parts.concerns,
@@ -173,8 +186,8 @@ export class NodeStreams implements Streams {
       clock,
       logger,
       metrics: parts.metrics,
-      isReplicated: hasCopies,
-      canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
+      isReplicated,
+      canMerge: (stream) => isReplicated(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
       leaderOf: (stream) => parts.directory.find(stream)?.home,
       isSilent: parts.isSilent,
@@ -186,7 +199,7 @@ export class NodeStreams implements Streams {
       forgetRemoved: (name) => this.forgetRemoved(name),
       checkKnown: (name) => this.#checkKnown(name),
     });
-    const { append, appendToBacklog } = new KeptAppends(this.#streamParts);
+    const { append, appendToBacklog } = new SinkAppender(this.#streamParts);
     parts.sinks?.serveStreams({
       append,
       backlogs: createBacklogStreams(this, appendToBacklog),
@@ -233,7 +246,7 @@ export class NodeStreams implements Streams {
     checkOptionNames(options, new Set(['exact']), 'streams.define');
     const { exact = false } = options;
     try {
-      if (await this.join(name, definition)) return this.#use(name);
+      if (await this.join(name, definition)) return this.#getHandle(name);
     } catch (error) {
       // Another version of the program may have created the stream a moment ago.
       if (exact || readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
@@ -241,31 +254,32 @@ export class NodeStreams implements Streams {
     for (const [one, given] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
       await (exact ? this.#change(one, given) : this.#raise(one, given));
     }
-    return this.#use(name);
+    return this.#getHandle(name);
   }
 
   async #raise(name: string, given: StreamDefinition): Promise<void> {
     const { directory, usualCopies, logger } = this.#parts;
     const { definition: known = {}, present = false } = directory.find(name) ?? {};
     const raised = raiseDefinition(known, given);
-    const kept = resolveKeeping(raised, { known, usual: usualCopies?.() });
-    const isSame = textOf(withoutKeeping(kept)) === textOf(withoutKeeping(known)) && isKeptAlike(kept, known);
-    if (!isSame || (present && textOf(kept) !== textOf(known))) {
+    const resolved = resolveReplication(raised, { known, usual: usualCopies?.() });
+    const isSame =
+      textOf(withoutReplication(resolved)) === textOf(withoutReplication(known)) && hasSameReplication(resolved, known);
+    if (!isSame || (present && textOf(resolved) !== textOf(known))) {
       await this.#checkSources(name, raised);
       await this.#change(name, raised, true);
       logger.info('a program has raised the definition of a stream', {
         stream: name,
-        definition: textOf(toShown(kept)),
+        definition: textOf(toPublicDefinition(resolved)),
       });
     }
-    const fields = listOtherFields(kept, given).join(', ');
+    const fields = listDifferingFields(resolved, given).join(', ');
     if (fields === '' || (partitionOf(known)?.index ?? 0) > 0) return;
     logger.warn(
       'a stream keeps other values than this program defines: call streams.update to change them, or define it with { exact: true }',
       {
         stream: name,
         fields,
-        definition: textOf(toShown(kept)),
+        definition: textOf(toPublicDefinition(resolved)),
       },
     );
   }
@@ -294,10 +308,10 @@ export class NodeStreams implements Streams {
     if (place === undefined) return true;
     const known = place.definition;
     checkSameDefinition(name, known, given);
-    const wanted = resolveKeeping(given, { known, usual: usualCopies?.() });
+    const requested = resolveReplication(given, { known, usual: usualCopies?.() });
     // While the leader is offline, ignore whether a value is inherited or explicit. That change can wait until it is
     // back.
-    return place.present ? textOf(wanted) === textOf(known) : isKeptAlike(wanted, known);
+    return place.present ? textOf(requested) === textOf(known) : hasSameReplication(requested, known);
   }
 
   async update(name: string, definition: StreamSettings): Promise<EventStream> {
@@ -317,7 +331,7 @@ export class NodeStreams implements Streams {
     if (!this.#isKnown(name)) return false;
     return this.partitions.split(name, given).every(([one, own]) => {
       const known = this.definitionOf(one);
-      return textOf(resolveKeeping(own, { known, usual: this.#parts.usualCopies?.() })) === textOf(known);
+      return textOf(resolveReplication(own, { known, usual: this.#parts.usualCopies?.() })) === textOf(known);
     });
   }
 
@@ -326,7 +340,7 @@ export class NodeStreams implements Streams {
     const place = directory.find(name);
     // A leader of an older release accepts only complete definitions.
     const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
-    const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
+    const sent = isEarlier ? resolveReplication(given, { known: place?.definition, usual: undefined }) : given;
     const untilMs = clock.now() + replicaWaitMs;
     // Retry, because programs that start together request the same change, and the stream is closed while one of them
     // runs.
@@ -334,7 +348,7 @@ export class NodeStreams implements Streams {
       const isClosed = isFailover(error) && directory.find(name)?.present === true;
       return isClosed && !this.#isStopped ? 'unknown' : 'final';
     };
-    const plan = { budget: 'streams', pause: askAgainMs, untilMs, isIdempotent: true, classify };
+    const plan = { budget: 'streams', pause: pollIntervalMs, untilMs, isIdempotent: true, classify };
     return retry(clock, plan, () => this.hostOf(name).update(name, sent, onlyRaises));
   }
 
@@ -356,9 +370,9 @@ export class NodeStreams implements Streams {
     return this.#parts.directory.find(name)?.definition;
   }
 
-  /** Calls `see` when a stream is created, removed or moved. */
-  listen(see: () => void): Unlisten {
-    return this.#parts.directory.listen(see);
+  /** Calls `listener` when a stream is created, removed or moved. */
+  listen(listener: () => void): Unlisten {
+    return this.#parts.directory.listen(listener);
   }
 
   /** The streams that this node leads; `undefined` without a data directory. */
@@ -382,7 +396,7 @@ export class NodeStreams implements Streams {
     // This node may know only the first partitions of a new stream so far.
     const missing = this.partitions.findMissing(name);
     if (missing.length > 0) await Promise.all(missing.map((one) => this.#waitForPlace(one)));
-    if (this.#isKnown(name)) return this.#use(name);
+    if (this.#isKnown(name)) return this.#getHandle(name);
     if (replica !== undefined) throw unservedError(name, replica);
     const waited = waitMs > 0 ? ` within the wait of ${waitMs} ms` : '';
     throw new ClusterError('not-found', `no node defined a stream ${name}${waited}; streams are listed by list()`);
@@ -401,8 +415,8 @@ export class NodeStreams implements Streams {
       clock,
       waitMs,
       () => isDefined() || findAborted() !== undefined,
-      (look) => directory.listen(look),
-      ...signals.map((signal) => (look: () => void) => onAbort(signal, look)),
+      (check) => directory.listen(check),
+      ...signals.map((signal) => (check: () => void) => onAbort(signal, check)),
     );
     const aborted = findAborted();
     if (aborted !== undefined && !isDefined()) throw ClusterError.from(aborted.reason, 'cancelled');
@@ -435,8 +449,8 @@ export class NodeStreams implements Streams {
       );
     }
     // While replication is turned on node by node, there may be no second node for a replica.
-    const copied = usualCopies?.() === undefined ? undefined : scheduler;
-    await (copied ?? local.scheduler).schedule({ topic, value, headers }, atMs);
+    const replicated = usualCopies?.() === undefined ? undefined : scheduler;
+    await (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs);
   }
 
   async remove(name: string): Promise<void> {
@@ -449,25 +463,25 @@ export class NodeStreams implements Streams {
       this.#removing.delete(name);
     }
     await this.afterRemoval?.(name);
-    if (this.#parts.sinks === undefined) await this.#waitUntilMadeAgain(name);
+    if (this.#parts.sinks === undefined) await this.#waitUntilRecreated(name);
   }
 
   /**
    * Waits until the resource of a removed stream has recreated it. Without replication, reports do not wait for
    * streams. So `remove` resolves only when the new stream is recording, and that stream misses no later event.
    */
-  async #waitUntilMadeAgain(name: string): Promise<void> {
+  async #waitUntilRecreated(name: string): Promise<void> {
     const { clock, directory, findHost, logger, owners } = this.#parts;
     const isBack = (): boolean => {
       const all = this.partitions.find(name);
       return directory.find(name) !== undefined || all.length === all[0]?.partition.count;
     };
     if ((await owners?.hasResource(name)) !== true) return;
-    if (await waitUntil(clock, remakeWaitMs, isBack, (look) => directory.listen(look))) {
+    if (await waitUntil(clock, recreateWaitMs, isBack, (check) => directory.listen(check))) {
       // Each node sends its events to the leader itself, so all must know the new stream.
       const others = directory.dataNodes().map(async (node) => findHost(node.name)?.whenKnown?.());
-      const answers = await Promise.allSettled([this.whenKnown(), ...others]);
-      if (answers.every((one) => one.status === 'fulfilled' && one.value !== false)) return;
+      const results = await Promise.allSettled([this.whenKnown(), ...others]);
+      if (results.every((one) => one.status === 'fulfilled' && one.value !== false)) return;
     }
     logger.warn('a removed stream may miss events, because its resource has not made it again on all nodes yet', {
       stream: name,
@@ -530,8 +544,8 @@ export class NodeStreams implements Streams {
     if (this.#parts.directory.find(name) === undefined) await this.partitions.forgetRemoved(name);
   }
 
-  #use(name: string): EventStream {
-    return this.#findPartitioned(name) ?? this.#useOne(name);
+  #getHandle(name: string): EventStream {
+    return this.#findPartitioned(name) ?? this.#getSingleHandle(name);
   }
 
   #findPartitioned(name: string): PartitionedStream | undefined {
@@ -539,7 +553,7 @@ export class NodeStreams implements Streams {
     if (key === undefined) return undefined;
     const used = this.#partitioned.get(name);
     if (used?.compare(key) === true) return used;
-    const access = { use: (one: string) => this.#useOne(one), infoOf: (one: string) => this.#infoOf(one) };
+    const access = { use: (one: string) => this.#getSingleHandle(one), infoOf: (one: string) => this.#infoOf(one) };
     const stream = new PartitionedStream(key, this.#streamParts, access);
     this.#partitioned.set(name, stream);
     this.#unlistenPartitions ??= this.#parts.directory.listen((one) => {
@@ -549,7 +563,7 @@ export class NodeStreams implements Streams {
     return stream;
   }
 
-  #useOne(name: string): NodeStream {
+  #getSingleHandle(name: string): NodeStream {
     const used = this.#streams.get(name);
     if (used !== undefined) return used;
     const stream = new NodeStream(name, this.#streamParts);
@@ -562,7 +576,7 @@ export class NodeStreams implements Streams {
    * concurrent creators at least one sees the other. A node withdraws while one with a smaller name announces the same
    * stream. This is the mutual exclusion algorithm of Burns and Lamport.
    */
-  async #create(name: string, given: KeptDefinition): Promise<void> {
+  async #create(name: string, given: StoredDefinition): Promise<void> {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
     let withdraw = local?.announce(name);
@@ -590,18 +604,18 @@ export class NodeStreams implements Streams {
     const { clock } = this.#parts;
     while (clock.now() < this.#startedAtMs + replicaWaitMs && this.#parts.hasStartingPeer?.() === true) {
       if (this.#isStopped || this.#isKnown(name)) return;
-      await sleep(clock, askAgainMs);
+      await sleep(clock, pollIntervalMs);
     }
   }
 
-  async #createNew(name: string, given: KeptDefinition, replica: string | undefined): Promise<void> {
+  async #createNew(name: string, given: StoredDefinition, replica: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
-    const usual = usualCopies?.();
+    const defaultReplicas = usualCopies?.();
     // Never replace a partition that may exist: an empty one would make the results of the whole stream incomplete.
-    const mustWait = usual !== undefined || given.strict === true || given.partition !== undefined;
+    const mustWait = defaultReplicas !== undefined || given.strict === true || given.partition !== undefined;
     if (replica !== undefined && mustWait) throw unservedError(name, replica);
     if (given.partitions !== undefined) return this.partitions.begin(name, given, given.partitions);
-    const definition = resolveKeeping(given, { usual });
+    const definition = resolveReplication(given, { usual: defaultReplicas });
     const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {
       throw new ClusterError(
@@ -659,20 +673,20 @@ export class NodeStreams implements Streams {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsReplica(name) === true) return;
-    const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
-    const answer = isGivenUp ? 'none' : await this.#askFor(name, place.home);
-    if (answer !== 'none' && answer !== 'creates' && answer !== 'has-partitions') return;
+    const isGivenUp = place.definition.strict === true && (await this.#areReplicasLost(name));
+    const presence = isGivenUp ? 'none' : await this.#queryNode(name, place.home);
+    if (presence !== 'none' && presence !== 'creates' && presence !== 'has-partitions') return;
     // The leader may have lost its disk, while another node has a replica and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
-    const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
-    if (!answers.includes('may-have-it')) directory.forgetLeader(name);
+    const results = await Promise.all(others.map((node) => this.#queryNode(name, node.name)));
+    if (!results.includes('may-have-it')) directory.forgetLeader(name);
   }
 
   /**
    * Returns true if all replicas of a strict stream are declared lost. Returns false if the registry is slow or
    * unavailable, so that the stream stays known.
    */
-  async #isGivenUp(name: string): Promise<boolean> {
+  async #areReplicasLost(name: string): Promise<boolean> {
     const { isGivenUp, clock, logger } = this.#parts;
     try {
       return (
@@ -692,7 +706,7 @@ export class NodeStreams implements Streams {
     const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || this.#isKnown(name)) return undefined;
     try {
-      const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
+      const listed = await within(clock, queryTimeoutMs, findListedNode(name), 'the registry is silent');
       // The listed node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
@@ -719,7 +733,7 @@ export class NodeStreams implements Streams {
       const waitMs = creators.length > 0 ? creatorWaitMs : replicas.length > 0 ? replicaWaitMs : 0;
       const isOver = clock.now() >= startMs + (isValid?.(creators) === false ? creatorWaitMs : waitMs);
       if (isOver || this.#isStopped) return replicas[0] ?? creators[0];
-      await sleep(clock, askAgainMs);
+      await sleep(clock, pollIntervalMs);
     }
     return undefined;
   }
@@ -733,17 +747,17 @@ export class NodeStreams implements Streams {
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
     const replicas: string[] = [];
     const creators: string[] = [];
-    const asking = nodes.map(async (node) => {
-      const answer = await this.#askFor(name, node);
-      if (answer === 'may-have-it' || answer === 'has-partitions') replicas.push(node);
-      if (typeof answer === 'object') replicas.push(answer.awayLeader);
-      if (answer === 'creates') creators.push(node);
+    const queries = nodes.map(async (node) => {
+      const presence = await this.#queryNode(name, node);
+      if (presence === 'may-have-it' || presence === 'has-partitions') replicas.push(node);
+      if (typeof presence === 'object') replicas.push(presence.awayLeader);
+      if (presence === 'creates') creators.push(node);
     });
-    await endsInTime(clock, answerWaitMs, Promise.all(asking));
+    await endsInTime(clock, queryTimeoutMs, Promise.all(queries));
     return { holders: replicas, creators };
   }
 
-  async #askFor(name: string, node: string): Promise<Answer> {
+  async #queryNode(name: string, node: string): Promise<StreamPresence> {
     try {
       await this.#parts.findHost(node)?.info(name);
       return 'may-have-it';
@@ -761,7 +775,12 @@ export class NodeStreams implements Streams {
 
   async #infoOf(name: string): Promise<StreamInfo> {
     const place = this.#parts.directory.find(name);
-    const away = { name, home: place?.home ?? '', available: false, definition: toShown(place?.definition ?? {}) };
+    const away = {
+      name,
+      home: place?.home ?? '',
+      available: false,
+      definition: toPublicDefinition(place?.definition ?? {}),
+    };
     try {
       return await this.hostOf(name).info(name);
     } catch (error) {

@@ -19,9 +19,9 @@ export interface OriginPosition {
  * Key of the checkpoint row, which is not a valid origin id. The row guarantees that every origin with a record before
  * its `seenAt` has a row of its own.
  */
-const listedKey = '$listed';
+const checkpointKey = '$listed';
 /** Number of records after which the checkpoint row is rewritten. */
-const listedStep = 1000;
+const checkpointStep = 1000;
 
 /**
  * Tracks which records of other logs a stream has, so that a repeated transfer stores no duplicates. An _origin_ is
@@ -46,33 +46,33 @@ export class Origins {
    */
   readonly #unlisted = new Map<string, number>();
   /**
-   * `seenAt` of the valid checkpoint row (`listedKey`), if any. It avoids scanning the whole log for a new origin,
+   * `seenAt` of the valid checkpoint row (`checkpointKey`), if any. It avoids scanning the whole log for a new origin,
    * which each start of an edge creates.
    */
-  #listedBefore: number | undefined;
+  #checkpointAt: number | undefined;
   /**
    * The value of `next` in a valid checkpoint row. It changes when the state store is found corrupt, which invalidates
    * the row.
    */
-  readonly #listedMark: number;
+  readonly #checkpointMark: number;
   #surveying: Promise<void> | undefined;
   #isSurveyed = false;
 
   /**
-   * `damageId` identifies the last corruption of the state store. Any row that was written before it may be missing.
+   * `corruptionId` identifies the last corruption of the state store. Any row that was written before it may be missing.
    */
-  constructor(leader: StreamLeader, table: StateTable, damageId: number | undefined) {
+  constructor(leader: StreamLeader, table: StateTable, corruptionId: number | undefined) {
     this.#leader = leader;
     this.#log = leader.log;
     this.#table = table;
-    this.#listedMark = 1 + (damageId ?? 0);
+    this.#checkpointMark = 1 + (corruptionId ?? 0);
     // Drop the rows that are ahead of the log, which has lost its end. Those positions must be recovered from the
     // records.
-    const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > leader.log.next);
-    if (ahead.length > 0) table.delete(listedKey);
+    const ahead = Array.from(table.entries()).filter(([, bytes]) => bytesToPosition(bytes).seenAt > leader.log.next);
+    if (ahead.length > 0) table.delete(checkpointKey);
     for (const [origin] of ahead) table.delete(origin);
-    const listed = table.has(listedKey) ? read(table.get(listedKey)) : undefined;
-    if (listed?.next === this.#listedMark) this.#listedBefore = listed.seenAt;
+    const listed = table.has(checkpointKey) ? bytesToPosition(table.get(checkpointKey)) : undefined;
+    if (listed?.next === this.#checkpointMark) this.#checkpointAt = listed.seenAt;
   }
 
   /**
@@ -96,7 +96,7 @@ export class Origins {
 
   /** Records that a merge has added these records from the other side of a network partition. */
   merged({ log, next }: BatchOrigin): void {
-    this.#note(log, this.#listedBefore ?? 1);
+    this.#noteUnlisted(log, this.#checkpointAt ?? 1);
     this.#merged.set(log, Math.max(next, this.#merged.get(log) ?? 1));
   }
 
@@ -119,7 +119,7 @@ export class Origins {
         `records ${next} to ${transfer.from} of the log are missing before this transfer`,
       );
     }
-    this.#note(transfer.log, this.#log.end);
+    this.#noteUnlisted(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
       this.#leader.checkCapacity();
@@ -135,27 +135,27 @@ export class Origins {
 
   /** Stores a position that `append` has returned, once the log has stored its records. */
   save(origin: string, position: OriginPosition): void {
-    this.#table.put(origin, write(position));
+    this.#table.put(origin, positionToBytes(position));
     this.#unlisted.delete(origin);
     const { seenAt } = position;
-    if (!this.#isSurveyed || seenAt < (this.#listedBefore ?? 1) + listedStep) return;
-    for (const [other, from] of this.#unlisted) this.#table.put(other, write({ next: 1, seenAt: from }));
+    if (!this.#isSurveyed || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
+    for (const [other, from] of this.#unlisted) this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
     this.#unlisted.clear();
-    this.#table.put(listedKey, write({ next: this.#listedMark, seenAt }));
-    this.#listedBefore = seenAt;
+    this.#table.put(checkpointKey, positionToBytes({ next: this.#checkpointMark, seenAt }));
+    this.#checkpointAt = seenAt;
   }
 
   /** Notes that an origin without a row may have records from the local sequence `from` on. */
-  #note(origin: string, from: number): void {
+  #noteUnlisted(origin: string, from: number): void {
     if (!this.#table.has(origin)) this.#unlisted.set(origin, Math.min(from, this.#unlisted.get(origin) ?? from));
   }
 
   /** Scans the log for origins without a row, once after each opening. */
   async #survey(): Promise<void> {
     if (this.#isSurveyed) return;
-    const from = Math.max(this.#log.first, this.#listedBefore ?? 1);
+    const from = Math.max(this.#log.first, this.#checkpointAt ?? 1);
     this.#surveying ??= scanLog(this.#log, from, ({ origin, first }) => {
-      if (origin !== undefined) this.#note(origin.log, first);
+      if (origin !== undefined) this.#noteUnlisted(origin.log, first);
     }).finally(() => {
       this.#surveying = undefined;
     });
@@ -168,9 +168,9 @@ export class Origins {
     await this.#log.stored();
     // With a checkpoint the scan is short. Run it for known origins too, so that the checkpoint advances and the next
     // scan is short again.
-    if (!this.#table.has(origin) || this.#listedBefore !== undefined) await this.#survey();
+    if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#survey();
     const unlisted = { next: 1, seenAt: this.#unlisted.get(origin) ?? this.#log.end };
-    const stored = this.#table.has(origin) ? read(this.#table.get(origin)) : unlisted;
+    const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : unlisted;
     let { next } = stored;
     await scanLog(this.#log, Math.max(this.#log.first, stored.seenAt), (batch) => {
       if (batch.origin?.log === origin) next = Math.max(next, batch.origin.next);
@@ -190,14 +190,14 @@ function toNewBatch(log: string, batch: RecordBatch, next: number): NewBatch {
   return { body, count, timeMs, origin };
 }
 
-function write({ next, seenAt }: OriginPosition): Uint8Array {
+function positionToBytes({ next, seenAt }: OriginPosition): Uint8Array {
   const writer = new ByteWriter(16);
   writer.varint(next);
   writer.varint(seenAt);
   return writer.view();
 }
 
-function read(bytes: Uint8Array | undefined): OriginPosition {
+function bytesToPosition(bytes: Uint8Array | undefined): OriginPosition {
   if (bytes === undefined) return { next: 1, seenAt: 1 };
   const reader = new ByteReader(bytes);
   return { next: reader.varint(), seenAt: reader.varint() };

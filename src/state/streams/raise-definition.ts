@@ -1,14 +1,14 @@
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
 import { readDefinition, textOf } from './definition.js';
-import type { KeptDefinition } from './keeping.js';
+import type { StoredDefinition } from './keeping.js';
 
 /**
  * Merges a definition into that of an existing stream, as `define` does. The result records and retains whatever either
  * of them requests. No field is ever lowered, so two versions of a program cannot change it back and forth. `copies`
- * and `strict` are omitted where the stream keeps its values; see `resolveKeeping`.
+ * and `strict` are omitted where the stream keeps its values; see `resolveReplication`.
  */
-export function raiseDefinition(known: KeptDefinition, given: StreamDefinition): KeptDefinition {
+export function raiseDefinition(known: StoredDefinition, given: StreamDefinition): StoredDefinition {
   const copies = (given.copies ?? 0) >= (known.copies ?? 1) ? given.copies : undefined;
   const strict = known.strict === true && given.strict === false ? undefined : given.strict;
   const isStrict = strict ?? (copies !== undefined && known.strict === true);
@@ -29,17 +29,17 @@ export function raiseDefinition(known: KeptDefinition, given: StreamDefinition):
 }
 
 /** Returns the names of the fields in which a stream differs from the definition that a program gives. */
-export function listOtherFields(kept: StreamDefinition, given: StreamDefinition): readonly string[] {
-  const keeping = { copies: kept.copies ?? 1, strict: kept.strict ?? false };
-  const there = { ...kept, ...keeping };
-  const here = { ...keeping, ...given };
+export function listDifferingFields(stored: StreamDefinition, given: StreamDefinition): readonly string[] {
+  const replication = { copies: stored.copies ?? 1, strict: stored.strict ?? false };
+  const there = { ...stored, ...replication };
+  const here = { ...replication, ...given };
   const names = ['topics', 'sources', 'retention', 'whenFull', 'sync', 'copies', 'strict'] as const;
   return names.filter((name) => textOf(there[name]) !== textOf(here[name]));
 }
 
 function unite<Item>(known: readonly Item[] = [], given: readonly Item[] = []): readonly Item[] {
-  const texts = new Set(known.map(textOf));
-  return [...known, ...given.filter((item) => !texts.has(textOf(item)))];
+  const serialized = new Set(known.map(textOf));
+  return [...known, ...given.filter((item) => !serialized.has(textOf(item)))];
 }
 
 /**

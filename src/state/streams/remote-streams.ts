@@ -8,7 +8,7 @@ import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type {
   AppendResult,
-  AppendWishes,
+  AppendHints,
   ChunkSource,
   ConsumerRequest,
   MemberPort,
@@ -34,13 +34,13 @@ const messagesAhead = 64;
  * Number of appends that use the old, unpacked format after a leader has ignored packed records. Packing is then tried
  * again, because the leader may have been upgraded.
  */
-const plainCalls = 1000;
+const unpackedCalls = 1000;
 
 /** The RPC client for the streams that another node leads. */
 export class RemoteStreams implements StreamHost {
   readonly #client: ServiceClient<StreamMethods>;
   readonly #node: string;
-  #plainCallsLeft = 0;
+  #unpackedCallsLeft = 0;
 
   constructor(client: ServiceClient<StreamMethods>, node: string) {
     this.#client = client;
@@ -50,82 +50,84 @@ export class RemoteStreams implements StreamHost {
   async append(
     stream: string,
     records: readonly NewRecord[],
-    { beatOf, isBrief, isRetried }: AppendWishes = {},
+    { beatOf, isBrief, isRetried }: AppendHints = {},
   ): Promise<readonly AppendResult[]> {
     const options = { node: this.#node, [retriedByCaller]: isRetried };
     // Packing gains nothing for a single record, which may also be too large to copy once more.
-    if (records.length > 1 && this.#plainCallsLeft === 0) {
+    if (records.length > 1 && this.#unpackedCallsLeft === 0) {
       const packed = packRecords(records);
-      const results = await this.#ask(this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options));
+      const results = await this.#mapErrors(
+        this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options),
+      );
       const [only] = results;
       const isForAll = isBrief === true && results.length === 1 && only !== undefined && 'sequence' in only;
       if (isForAll) return records.map(() => only);
       if (results.length > 0) return results.map(toResult);
-      this.#plainCallsLeft = plainCalls;
+      this.#unpackedCallsLeft = unpackedCalls;
     }
-    this.#plainCallsLeft = Math.max(0, this.#plainCallsLeft - 1);
-    return (await this.#ask(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
+    this.#unpackedCallsLeft = Math.max(0, this.#unpackedCallsLeft - 1);
+    return (await this.#mapErrors(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
     const chunks = this.#client.read(request, { node: this.#node, credit: chunksAhead });
     const source = new RemoteChunks(chunks);
-    return Promise.resolve({ next: () => this.#ask(source.next()), close: () => source.close() });
+    return Promise.resolve({ next: () => this.#mapErrors(source.next()), close: () => source.close() });
   }
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const member = new RemoteMember(sink);
     member.send({ kind: 'join', request });
     const options = { node: this.#node, credit: messagesAhead, ...singleAttempt };
-    await this.#ask(member.run(this.#client.consume(member.messages, options)));
+    await this.#mapErrors(member.run(this.#client.consume(member.messages, options)));
     return member;
   }
 
   transferPosition(stream: string, log: string): Promise<number> {
-    return this.#ask(this.#client.transferPosition({ stream, log }, { node: this.#node, ...singleAttempt }));
+    return this.#mapErrors(this.#client.transferPosition({ stream, log }, { node: this.#node, ...singleAttempt }));
   }
 
   transfer(stream: string, transfer: Transfer): Promise<number> {
     const chunk = chunkToBytes(transfer);
     const { log, from } = transfer;
-    return this.#ask(this.#client.transfer({ stream, log, from, chunk }, { node: this.#node, ...singleAttempt }));
+    return this.#mapErrors(this.#client.transfer({ stream, log, from, chunk }, { node: this.#node, ...singleAttempt }));
   }
 
   info(stream: string): Promise<StreamInfo> {
-    return this.#ask(this.#client.info({ stream }, { node: this.#node }));
+    return this.#mapErrors(this.#client.info({ stream }, { node: this.#node }));
   }
 
   sourceInfo(stream: string, retries?: CallerRetries): Promise<SourceInfo> {
-    return this.#ask(this.#client.info({ stream, withLives: true }, { node: this.#node, ...retries }));
+    return this.#mapErrors(this.#client.info({ stream, withLives: true }, { node: this.#node, ...retries }));
   }
 
   acknowledge(request: ConsumerRequest, upTo: number, retries?: CallerRetries): Promise<void> {
-    return this.#ask(this.#client.acknowledge({ request, upTo }, { node: this.#node, ...retries }));
+    return this.#mapErrors(this.#client.acknowledge({ request, upTo }, { node: this.#node, ...retries }));
   }
 
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo> {
-    return this.#ask(this.#client.consumerInfo(request, { node: this.#node }));
+    return this.#mapErrors(this.#client.consumerInfo(request, { node: this.#node }));
   }
 
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void> {
-    return this.#ask(this.#client.resetConsumer({ request, from }, { node: this.#node }));
+    return this.#mapErrors(this.#client.resetConsumer({ request, from }, { node: this.#node }));
   }
 
   removeConsumer(request: ConsumerRequest): Promise<void> {
-    return this.#ask(this.#client.removeConsumer(request, { node: this.#node }));
+    return this.#mapErrors(this.#client.removeConsumer(request, { node: this.#node }));
   }
 
   create(stream: string, definition: StreamDefinition): Promise<void> {
-    return this.#ask(this.#client.create({ stream, definition }, { node: this.#node }));
+    return this.#mapErrors(this.#client.create({ stream, definition }, { node: this.#node }));
   }
 
   update(stream: string, definition: StreamDefinition, onlyRaises = false): Promise<void> {
     const options = { node: this.#node, [retriedByCaller]: isFailover };
-    return this.#ask(this.#client.update({ stream, definition, onlyRaises }, options));
+    return this.#mapErrors(this.#client.update({ stream, definition, onlyRaises }, options));
   }
 
   remove(stream: string): Promise<void> {
-    return this.#ask(this.#client.remove({ stream }, { node: this.#node }));
+    return this.#mapErrors(this.#client.remove({ stream }, { node: this.#node }));
   }
 
   whenKnown(): Promise<boolean> {
@@ -136,9 +138,9 @@ export class RemoteStreams implements StreamHost {
    * Converts a missing service into `unavailable`, because a starting node has a link before it has the service. Only a
    * `not-found` from its handler says something about a stream.
    */
-  async #ask<T>(answer: Promise<T>): Promise<T> {
+  async #mapErrors<T>(response: Promise<T>): Promise<T> {
     try {
-      return await answer;
+      return await response;
     } catch (cause) {
       if (!(cause instanceof ClusterError) || cause.code !== 'not-found' || cause.ran === true) throw cause;
       throw new ClusterError('unavailable', `node ${this.#node} does not serve its streams now`, { cause });
@@ -192,8 +194,8 @@ class RemoteMember implements MemberPort {
    * Resolves when the leader has accepted the member. Its further messages are handled in the background until the call
    * ends.
    */
-  async run(answers: AsyncIterable<LeaderMessage>): Promise<void> {
-    const iterator = answers[Symbol.asyncIterator]();
+  async run(responses: AsyncIterable<LeaderMessage>): Promise<void> {
+    const iterator = responses[Symbol.asyncIterator]();
     const first = await iterator.next();
     if (first.done === true) throw new ClusterError('unavailable', 'the leader of the stream refused the consumer');
     void this.#receive(iterator);
@@ -217,10 +219,10 @@ class RemoteMember implements MemberPort {
     this.messages.end();
   }
 
-  async #receive(answers: AsyncIterator<LeaderMessage>): Promise<void> {
+  async #receive(responses: AsyncIterator<LeaderMessage>): Promise<void> {
     let failure: unknown = new ClusterError('unavailable', 'the leader of the stream ended the consumer');
     try {
-      for (let next = await answers.next(); next.done !== true; next = await answers.next()) this.#take(next.value);
+      for (let next = await responses.next(); next.done !== true; next = await responses.next()) this.#take(next.value);
     } catch (error) {
       failure = error;
     }

@@ -3,9 +3,9 @@ import type { Log, Logs } from '../../io/storage/log.js';
 import { logName } from './definition.js';
 
 /** Raises a warning when files of an unreplicated stream were deleted. */
-export function reportMissingFiles(log: Log, stream: string, concerns: NodeHealth): void {
+export function reportMissingFiles(log: Log, stream: string, health: NodeHealth): void {
   log.listenMissing?.(() => {
-    concerns.raise({
+    health.raise({
       kind: 'lost',
       subject: `files of stream ${stream}`,
       message: `Files with records from sequence ${log.missingFrom} on were deleted or replaced, and the stream has no other replica.`,
@@ -15,9 +15,9 @@ export function reportMissingFiles(log: Log, stream: string, concerns: NodeHealt
 }
 
 /** Wraps the logs of streams, so that they raise a warning when a full disk makes them delete records. */
-export function reportDrops(logs: Logs, concerns: NodeHealth): Logs {
+export function reportDrops(logs: Logs, health: NodeHealth): Logs {
   const report = (log: string, next: number): void => {
-    concerns.raise({
+    health.raise({
       kind: 'lost',
       subject: `stream ${log.slice(logName('').length)}`,
       message: `The disk was nearly full, so this node deleted the records before sequence ${next}.`,

@@ -5,7 +5,7 @@ import type { Logger } from '../../base/logger.js';
 import { TimerQueue } from '../../base/time/timer-queue.js';
 import { dueNowMs } from '../../base/time/cautious-time.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
-import { PatientTable } from './patient-table.js';
+import { RetryingTable } from './patient-table.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Codec } from '../../io/codec/api.js';
@@ -21,7 +21,7 @@ export interface SchedulerParts {
 }
 
 /** An event that is scheduled for a later time. */
-export interface LaterEvent {
+export interface ScheduledEvent {
   readonly topic: string;
   readonly value: unknown;
   readonly headers: Readonly<Record<string, string>>;
@@ -30,7 +30,7 @@ export interface LaterEvent {
 /** Maximum number of scheduled events on one node. */
 export const scheduledMax = 100_000;
 /** Longest delay of one timer. The wall clock may change, so it is read again at least this often. */
-export const lookMs = 60_000;
+export const timerDelayMaxMs = 60_000;
 
 /**
  * Publishes events at a later time, by the wall clock. The events are stored, so they survive a restart. Those that
@@ -42,7 +42,7 @@ export class Scheduler {
   /**
    * A view of `#table` that retries failed deletions, so that an event is published on time even if the disk is full.
    */
-  readonly #patientTable: PatientTable;
+  readonly #retryingTable: RetryingTable;
   /** The keys of the table, by due time. A key consists of the due time and a counter. */
   readonly #waiting = new TimerQueue<string>();
   #lastNumber = 0;
@@ -52,7 +52,7 @@ export class Scheduler {
   constructor(parts: SchedulerParts) {
     this.#parts = parts;
     this.#table = parts.store.table('scheduled');
-    this.#patientTable = new PatientTable(this.#table, parts.clock);
+    this.#retryingTable = new RetryingTable(this.#table, parts.clock);
     const keys = sortKeys(Array.from(this.#table.entries(), ([key]) => key));
     for (const key of keys) {
       this.#waiting.add(Number(key.split(' ')[0]), key);
@@ -62,13 +62,13 @@ export class Scheduler {
   }
 
   /** Resolves when the event is stored. */
-  async schedule(event: LaterEvent, atMs: number): Promise<void> {
+  async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
     if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#parts.self} is stopped`, { ran: false });
     if (this.#waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
     const key = `${atMs} ${(this.#lastNumber += 1)}`;
-    this.#table.put(key, laterEventToBytes(event, this.#parts));
+    this.#table.put(key, scheduledEventToBytes(event, this.#parts));
     this.#waiting.add(atMs, key);
     this.#setTimer();
     await storedOrUnknown(this.#parts.store.stored());
@@ -77,15 +77,15 @@ export class Scheduler {
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();
-    this.#patientTable.stop();
+    this.#retryingTable.stop();
   }
 
   #setTimer(): void {
     this.#cancelTimer();
     if (this.#isStopped || this.#waiting.size === 0) return;
     const { clock } = this.#parts;
-    clock.expect?.(this.#waiting.nextMs, lookMs);
-    const waitMs = Math.min(lookMs, Math.max(0, this.#waiting.nextMs - dueNowMs(clock)));
+    clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
+    const waitMs = Math.min(timerDelayMaxMs, Math.max(0, this.#waiting.nextMs - dueNowMs(clock)));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
   }
 
@@ -101,19 +101,19 @@ export class Scheduler {
    */
   #publish(key: string): void {
     const { bus, codec, logger } = this.#parts;
-    const { topic, encoded, headers } = readLaterEvent(this.#table.get(key) ?? new Uint8Array(0));
+    const { topic, encoded, headers } = readScheduledEvent(this.#table.get(key) ?? new Uint8Array(0));
     try {
       bus.publish(topic, codec.decode(encoded), { headers });
     } catch (error) {
       logger.error('an event could not be published at its time', { topic, error });
     }
-    this.#patientTable.delete(key);
+    this.#retryingTable.delete(key);
   }
 }
 
 /** Encodes a scheduled event for storage. Throws `invalid-value`. */
-export function laterEventToBytes(
-  event: LaterEvent,
+export function scheduledEventToBytes(
+  event: ScheduledEvent,
   { self, codec }: Pick<SchedulerParts, 'self' | 'codec'>,
 ): Uint8Array {
   const writer = new ByteWriter();
@@ -126,8 +126,10 @@ export function laterEventToBytes(
   return writer.view();
 }
 
-/** Reads what `laterEventToBytes` wrote, and leaves the value encoded. */
-export function readLaterEvent(bytes: Uint8Array): Omit<LaterEvent, 'value'> & { readonly encoded: Uint8Array } {
+/** Reads what `scheduledEventToBytes` wrote, and leaves the value encoded. */
+export function readScheduledEvent(
+  bytes: Uint8Array,
+): Omit<ScheduledEvent, 'value'> & { readonly encoded: Uint8Array } {
   const reader = new ByteReader(bytes);
   const topic = reader.text(4096);
   const headBytes = reader.block(65_536);

@@ -6,16 +6,16 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { Secrets } from '../../base/secrets.js';
 import { KeyLimit } from '../../base/time/rate-limit.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
-import { CopiedStreams } from './copies/copied-streams.js';
-import { answerMs, type CopyParts } from './copies/copy-context.js';
+import { ReplicatedStreams } from './copies/copied-streams.js';
+import { responseTimeoutMs, type ReplicationParts } from './copies/copy-context.js';
 import type {
   CheckedRange,
-  CopyPeer,
-  CopyRequest,
-  CopyStart,
-  CopyUpdate,
+  ReplicationPeer,
+  ReplicationRequest,
+  ReplicationStart,
+  ReplicationUpdate,
   DiskRequest,
-  DropAnswer,
+  DropResponse,
   HeldRecords,
   ReplicaStatus,
   MergeOffer,
@@ -27,8 +27,8 @@ import type {
 } from './copies/copy-peer.js';
 import { markerWaitMs } from './copies/recording-handover.js';
 
-export interface CopiesDeps extends Omit<
-  CopyParts,
+export interface ReplicationDeps extends Omit<
+  ReplicationParts,
   'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles' | 'startedAtMs'
 > {
   readonly rpc: RpcManager;
@@ -36,19 +36,19 @@ export interface CopiesDeps extends Omit<
   readonly secrets: Secrets;
 }
 
-const copyContract = defineService('scalebus.stream-copies', {
+const replicationContract = defineService('scalebus.stream-copies', {
   version: '1.0.0',
   methods: {
     status: call<StreamIdentity, ReplicaStatus>(),
-    open: call<CopyRequest, CopyStart>(),
-    update: call<CopyUpdate>(),
+    open: call<ReplicationRequest, ReplicationStart>(),
+    update: call<ReplicationUpdate>(),
     merge: call<MergeOffer>(),
     standBy: call<StandbyRequest>(),
     endRecording: call<RecordingEnd>(),
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
     tryDisk: call<DiskRequest>(),
-    drop: call<Removal, DropAnswer | undefined>(),
+    drop: call<Removal, DropResponse | undefined>(),
     dropLate: call<Removal>(),
   },
 });
@@ -57,19 +57,24 @@ const copyContract = defineService('scalebus.stream-copies', {
  * Timeout of a merge call. It is long, because the first step of a merge reads everything that the leader has written
  * since the fork.
  */
-const mergeMs = 30_000;
+const mergeTimeoutMs = 30_000;
 const fileWarningMs = 86_400_000;
 
 /** Starts stream replication, so that this node can hold replicas and lead replicated streams. */
-export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
-  const client = rpc.client(copyContract);
-  const peer = (node: string, timeoutMs = answerMs): CopyPeer => {
+export async function startReplication({
+  rpc,
+  membership,
+  secrets,
+  ...parts
+}: ReplicationDeps): Promise<ReplicatedStreams> {
+  const client = rpc.client(replicationContract);
+  const peer = (node: string, timeoutMs = responseTimeoutMs): ReplicationPeer => {
     const options = { node, timeoutMs };
     return {
       status: (identity) => client.status(identity, options),
       open: (request) => client.open(request, options),
       update: (update) => client.update(update, options),
-      merge: (offer) => client.merge(offer, { node, timeoutMs: mergeMs }),
+      merge: (offer) => client.merge(offer, { node, timeoutMs: mergeTimeoutMs }),
       standBy: (request) => client.standBy(request, options),
       endRecording: (end) => client.endRecording(end, options),
       read: (request) => client.read(request, options),
@@ -80,7 +85,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     };
   };
   const memberOf = (node: string) => (node === parts.self ? membership.self : membership.findMember(node));
-  const copies = new CopiedStreams({
+  const replicated = new ReplicatedStreams({
     ...parts,
     peer,
     startedAtMs: parts.clock.now(),
@@ -91,23 +96,23 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     arrivingFiles: { bytes: 0 },
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
-  parts.local.useReplicatedStreams(copies);
-  const handlers: CopyPeer = {
-    status: (identity) => copies.status(identity),
-    open: (request) => copies.open(request),
-    update: (update) => copies.update(update),
-    merge: (offer) => copies.merge(offer),
-    standBy: (request) => copies.standBy(request),
-    endRecording: (end) => copies.endRecording(end),
-    read: (request) => copies.read(request),
-    check: (request) => copies.check(request),
-    tryDisk: (request) => copies.tryDisk(request),
-    drop: (removal) => copies.drop(removal),
-    dropLate: (removal) => copies.dropLate(removal),
+  parts.local.useReplicatedStreams(replicated);
+  const handlers: ReplicationPeer = {
+    status: (identity) => replicated.status(identity),
+    open: (request) => replicated.open(request),
+    update: (update) => replicated.update(update),
+    merge: (offer) => replicated.merge(offer),
+    standBy: (request) => replicated.standBy(request),
+    endRecording: (end) => replicated.endRecording(end),
+    read: (request) => replicated.read(request),
+    check: (request) => replicated.check(request),
+    tryDisk: (request) => replicated.tryDisk(request),
+    drop: (removal) => replicated.drop(removal),
+    dropLate: (removal) => replicated.dropLate(removal),
   };
-  rpc.register(copyContract, handlers, { id: 'node' });
-  await copies.start();
-  return copies;
+  rpc.register(replicationContract, handlers, { id: 'node' });
+  await replicated.start();
+  return replicated;
 }
 
 /**

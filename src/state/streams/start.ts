@@ -19,16 +19,16 @@ import { registry } from '../registry/feature.js';
 import { durablePublisherOf } from '../sinks/api/durable-publisher-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
-import { CopiedScheduler, laterRole } from './copied-scheduler.js';
+import { ReplicatedScheduler, laterRole } from './copied-scheduler.js';
 import { areReplicasLost, findListedNode } from './copies/strict-entry.js';
 import { ForeignSinks } from './foreign-sinks.js';
-import { findUsualCopies } from './keeping.js';
+import { findDefaultReplicationFactor } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
-import { PatientTable } from './patient-table.js';
+import { RetryingTable } from './patient-table.js';
 import { RemoteStreams } from './remote-streams.js';
 import { reportDrops } from './report-drops.js';
-import { startCopies } from './start-copies.js';
+import { startReplication } from './start-copies.js';
 import { streamContract } from './stream-contract.js';
 import { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
@@ -59,7 +59,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options, host.environment.logger);
   const { clock, logger, secrets } = environment;
-  const leaders = storage && new PatientTable(createExemptTable(storage.state, 'stream homes'), clock);
+  const leaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, leaders);
   const owners = new StreamOwners(dataOwnersOf(host), clock);
   const logs = storage && openLogs(host, storage, owners);
@@ -83,10 +83,10 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   }
   await streams.start();
   const shared = { self, directory, clock, logger, secrets, bus, rpc, membership, registry: host.api(registry) };
-  const copies =
+  const replicated =
     local === undefined || storage === undefined || logs === undefined
       ? undefined
-      : await startCopies({
+      : await startReplication({
           ...shared,
           concerns: healthOf(host),
           degraded: degradedNodesOf(host),
@@ -111,7 +111,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     scheduler?.stop();
     extension.stop();
     try {
-      await copies?.stop(host.drainMs);
+      await replicated?.stop(host.drainMs);
     } finally {
       await streams.stop().finally(() => leaders?.stop());
     }
@@ -128,14 +128,22 @@ function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['s
  * Starts the replicated scheduler for `publishAt`. A node joins its placement role only once the cluster has had a
  * scheduled event.
  */
-async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
+async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<ReplicatedScheduler | undefined> {
   const { name: self, environment, storage, stopRequested } = host;
   const { clock, logger, secrets } = environment;
   const sinks = durablePublisherOf(host);
   if (sinks === undefined || storage === undefined || replicationFactorOf(host) === undefined) return undefined;
-  const life = bytesToHex(secrets.randomBytes(8), 0, 8);
+  const instanceId = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
-  const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });
+  const scheduler = new ReplicatedScheduler({
+    self,
+    life: instanceId,
+    clock,
+    logger,
+    codec,
+    sinks,
+    placement: running.placement,
+  });
   const join = (): void => (stopRequested.cancelled ? undefined : scheduler.join());
   if (hasStoredRole(storage.state, laterRole)) join();
   // Join after this turn, so that placement has processed the same table row first.
@@ -149,7 +157,7 @@ function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost)
 
 interface StreamParts {
   readonly owners: StreamOwners;
-  readonly scheduler: CopiedScheduler | undefined;
+  readonly scheduler: ReplicatedScheduler | undefined;
   readonly codec: LaneCodec;
   readonly directory: StreamDirectory;
   readonly extension: StreamsExtension;
@@ -165,7 +173,8 @@ function createStreams(
   const { bus, rpc, links, contexts } = clusterParts;
   const { clock, logger, metrics } = environment;
   const { edge, hold } = extension;
-  const usualCopies = () => findUsualCopies(storage && { copies: replicationFactorOf(host) }, directory.dataNodes());
+  const defaultReplicas = () =>
+    findDefaultReplicationFactor(storage && { copies: replicationFactorOf(host) }, directory.dataNodes());
   const shared = {
     self,
     edge,
@@ -175,7 +184,7 @@ function createStreams(
     logger,
     bus,
     concerns: healthOf(host),
-    usualCopies,
+    usualCopies: defaultReplicas,
     owners,
     sinks: durablePublisherOf(host),
   };
@@ -213,12 +222,12 @@ function createStreams(
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
   const isSilent = (node: string): boolean => links.watch.measureUnresponsiveMs(node) > 0;
-  const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
+  const queries = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
   const more = {
     stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
     findEarlierMember: () => findEarlierMember(host),
   };
-  const streams = new NodeStreams({ ...shared, ...asks, ...more, decoder, local, scheduler, contexts, metrics });
+  const streams = new NodeStreams({ ...shared, ...queries, ...more, decoder, local, scheduler, contexts, metrics });
   return streams;
 }

@@ -4,7 +4,7 @@ import type { HeapReading } from '../../cluster/access/heap-guard.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import type { NodeHealth } from '../../host/concerns.js';
-import type { AloneTurns } from './consumers/alone-turns.js';
+import type { ExclusiveTurns } from './consumers/alone-turns.js';
 import type { ReplicationFactor } from '../../host/copies.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
@@ -72,7 +72,7 @@ export interface NodeStreamParts {
   readonly metrics: Metrics;
   readonly concerns: NodeHealth;
   readonly decoder: ValueDecoder;
-  readonly turns: AloneTurns;
+  readonly turns: ExclusiveTurns;
   /** The heap size at which the process runs out of memory. */
   readonly heapLimitBytes?: number | undefined;
   /** The memory budget of readers. Set only if the heap limit is known. */
@@ -93,7 +93,7 @@ export interface NodeStreamParts {
 export type StreamState = Pick<StateStore, 'table' | 'stored'>;
 
 /** The storage on which the leader of a replicated stream works. */
-export interface CopiedStorage {
+export interface ReplicatedStorage {
   /**
    * The replicated view of the log. Its readers and its `stored` wait for the followers, and so does `stored` of
    * `state`.
@@ -126,7 +126,7 @@ export interface AdoptedStream {
 }
 
 /** Manages the files of replicated streams, and decides when this node is their leader. */
-export interface StreamsWithCopies {
+export interface ReplicatedStreamManager {
   has(stream: string): boolean;
   /** Returns true if this node has recorded the removal of the stream with this id. */
   isRemoved(id: string): boolean;
@@ -135,7 +135,7 @@ export interface StreamsWithCopies {
    * Converts an unreplicated stream to a replicated one. `release` closes the unreplicated stream, and returns the
    * changes that must be stored together with the new row.
    */
-  adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
+  adopt(adopted: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
   redefine(stream: string, definition: StreamDefinition): Promise<void>;
   remove(stream: string): Promise<void>;
 }

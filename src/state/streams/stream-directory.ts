@@ -8,14 +8,14 @@ import type { ReplicationOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
-import { type KeptPartition, partitionOf, toEarlier } from './keeping.js';
-import type { PatientTable } from './patient-table.js';
+import { type StoredPartition, partitionOf, toLegacyDefinition } from './keeping.js';
+import type { RetryingTable } from './patient-table.js';
 
 /** The store in which a node remembers the last known leader of each stream. */
-type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
+type PlaceStore = Pick<RetryingTable, 'get' | 'put' | 'delete' | 'entries'>;
 
 /** The followers of a stream, as its leader announces them. */
-export interface CopyNames {
+export interface FollowerNames {
   /**
    * Set while the stream has all its replicas: the first follower, or the leader if it needs none. Other nodes may then
    * delete their replicas.
@@ -26,7 +26,7 @@ export interface CopyNames {
 }
 
 /** Returns true if the stream has all its replicas, and `node` is not one of them. */
-export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean {
+export function isSpare(node: string, { copy, copies = [] }: FollowerNames): boolean {
   return copy !== undefined && copy !== node && !copies.includes(node);
 }
 
@@ -45,7 +45,7 @@ export interface DataNode extends NodeId, DataOffer {
 }
 
 /** The leader, followers and definition of a stream, as far as this node knows. */
-export interface StreamPlace extends CopyNames {
+export interface StreamPlace extends FollowerNames {
   /** The leader. */
   readonly home: string;
   readonly definition: StreamDefinition;
@@ -63,7 +63,7 @@ export interface StreamPlace extends CopyNames {
 /** A partition of a stream, with its leader and followers. */
 export interface PlacedPartition {
   readonly name: string;
-  readonly partition: KeptPartition;
+  readonly partition: StoredPartition;
   readonly place: StreamPlace & { readonly present: boolean };
 }
 
@@ -77,7 +77,7 @@ const preferredRow = '$wish ';
  * to all nodes. Rows whose key begins with `$` describe the node itself: whether it can hold replicas, and which
  * streams it prefers to lead.
  *
- * A leader is _present_ while its row is in that table. If several nodes claim one stream, `isBefore` picks the winner.
+ * A leader is _present_ while its row is in that table. If several nodes claim one stream, `outranks` picks the winner.
  *
  * A node also remembers the last leader that it has seen, so that nobody creates a stream again while its leader is
  * offline. With a data directory this is persisted, and otherwise it lasts until the node stops.
@@ -87,7 +87,7 @@ export class StreamDirectory {
   nodesRevision = 0;
   readonly #self: string;
   readonly #table: SharedTable;
-  readonly #memory: PlaceMemory;
+  readonly #memory: PlaceStore;
   readonly #unlisten: Unlisten;
   /** The streams that this node claims to lead. */
   readonly #own = new Map<string, StreamPlace>();
@@ -101,7 +101,7 @@ export class StreamDirectory {
   readonly #preferredHere = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
 
-  constructor(self: string, table: SharedTable, memory: PlaceMemory | undefined) {
+  constructor(self: string, table: SharedTable, memory: PlaceStore | undefined) {
     this.#self = self;
     this.#table = table;
     this.#memory = memory ?? createMemory();
@@ -127,14 +127,14 @@ export class StreamDirectory {
     const known = this.#found.get(name);
     if (known !== undefined) return known;
     let best: StreamPlace | undefined;
-    for (const place of this.present(name)) if (best === undefined || isBefore(place, best)) best = place;
+    for (const place of this.present(name)) if (best === undefined || outranks(place, best)) best = place;
     if (best !== undefined) {
       this.#remember(name, best);
       const found = Object.assign({}, best, { present: true } as const);
       this.#found.set(name, found);
       return found;
     }
-    const remembered = read(this.#memory.get(name));
+    const remembered = bytesToPlace(this.#memory.get(name));
     return remembered === undefined ? undefined : { ...remembered, present: false };
   }
 
@@ -216,10 +216,10 @@ export class StreamDirectory {
     return nodes.map((node) => node.name);
   }
 
-  /** Calls `see` when a node that can hold replicas joins, leaves or changes its announcement. */
-  listenToNodes(see: () => void): Unlisten {
+  /** Calls `listener` when a node that can hold replicas joins, leaves or changes its announcement. */
+  listenToNodes(listener: () => void): Unlisten {
     return this.#table.listen((change) => {
-      if (change.kind === 'gone' || change.key === dataRow) see();
+      if (change.kind === 'gone' || change.key === dataRow) listener();
     });
   }
 
@@ -233,7 +233,7 @@ export class StreamDirectory {
     const place = { home: this.#self, ...claim };
     this.#own.set(name, place);
     this.#found.delete(name);
-    this.#table.set(name, write(place));
+    this.#table.set(name, placeToBytes(place));
     this.#remember(name, place);
     this.#ownChanges.tell(name);
   }
@@ -263,12 +263,12 @@ export class StreamDirectory {
     this.#ownChanges.tell(name);
   }
 
-  /** Calls `see` when a node becomes the leader of a stream, or stops being one. */
-  listen(see: (name: string) => void): Unlisten {
+  /** Calls `listener` when a node becomes the leader of a stream, or stops being one. */
+  listen(listener: (name: string) => void): Unlisten {
     const unlisten = this.#table.listen((change) => {
-      if (change.kind !== 'gone' && !isNodeRow(change.key)) see(change.key);
+      if (change.kind !== 'gone' && !isNodeRow(change.key)) listener(change.key);
     });
-    const unlistenOwn = this.#ownChanges.add(see);
+    const unlistenOwn = this.#ownChanges.add(listener);
     return () => {
       unlisten();
       unlistenOwn();
@@ -283,12 +283,12 @@ export class StreamDirectory {
   #remember(name: string, place: StreamPlace): void {
     if (this.#compared.get(name) === place) return;
     this.#compared.set(name, place);
-    const known = read(this.#memory.get(name));
+    const known = bytesToPlace(this.#memory.get(name));
     // This node's own unreplicated streams need no entry, because it knows them from their files.
     if (known === undefined && place.home === this.#self && place.term === undefined) return;
     const isSame = known?.home === place.home && known.createdMs === place.createdMs;
     if (isSame && textOf(known.definition) === textOf(place.definition)) return;
-    this.#memory.put(name, write(place));
+    this.#memory.put(name, placeToBytes(place));
   }
 }
 
@@ -296,7 +296,7 @@ export class StreamDirectory {
  * Returns true if `left` wins a conflict between two leaders of one stream. In order of precedence: replicated, strict,
  * older, higher term, smaller node name.
  */
-export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
+export function outranks(left: StreamPlace, right: StreamPlace): boolean {
   if ((left.term === undefined) !== (right.term === undefined)) return right.term === undefined;
   if (left.definition.strict !== right.definition.strict) return left.definition.strict === true;
   if (left.createdMs !== right.createdMs) return left.createdMs < right.createdMs;
@@ -309,7 +309,7 @@ function isNodeRow(key: string): boolean {
   return key.startsWith('$');
 }
 
-function createMemory(): PlaceMemory {
+function createMemory(): PlaceStore {
   const rows = new Map<string, Uint8Array>();
   return {
     get: (name) => rows.get(name),
@@ -325,9 +325,9 @@ const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
 function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   const known = offers.get(row);
   if (known !== undefined) return known;
-  const said = parse(row);
-  const copies = ([1, 2, 3] as const).find((one) => one === readField(said, 'copies'));
-  const offer = { copies, isLeaving: readField(said, 'isLeaving') === true, isCurrent: said !== undefined };
+  const parsed = parse(row);
+  const copies = ([1, 2, 3] as const).find((one) => one === readField(parsed, 'copies'));
+  const offer = { copies, isLeaving: readField(parsed, 'isLeaving') === true, isCurrent: parsed !== undefined };
   offers.set(row, offer);
   return offer;
 }
@@ -338,9 +338,9 @@ const claims = new WeakMap<Uint8Array, StreamPlace>();
 function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
   const known = claims.get(row);
   if (known?.home === leader) return known;
-  const said = read(row);
-  if (said === undefined) return undefined;
-  const place = { ...said, home: leader };
+  const parsed = bytesToPlace(row);
+  if (parsed === undefined) return undefined;
+  const place = { ...parsed, home: leader };
   claims.set(row, place);
   return place;
 }
@@ -349,19 +349,19 @@ function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
  * Encodes a place. Older releases read `definition`, so if they would misread the real definition, it is stored in
  * `kept`.
  */
-function write(place: StreamPlace): Uint8Array {
-  const definition = toEarlier(place.definition);
+function placeToBytes(place: StreamPlace): Uint8Array {
+  const definition = toLegacyDefinition(place.definition);
   const row = definition === place.definition ? place : { ...place, definition, kept: place.definition };
   return textToBytes(JSON.stringify(row));
 }
 
 /** Returns the size of the row that announces a place to the other nodes. */
 export function countPlaceBytes(place: StreamPlace): number {
-  return write(place).length;
+  return placeToBytes(place).length;
 }
 
 /** Decodes a place, or returns `undefined`. Rows come from other nodes, and may have a newer format. */
-function read(bytes: Uint8Array | undefined): StreamPlace | undefined {
+function bytesToPlace(bytes: Uint8Array | undefined): StreamPlace | undefined {
   const row = bytes === undefined ? undefined : parse(bytes);
   if (!isPlace(row)) return undefined;
   const { kept, ...place } = row;

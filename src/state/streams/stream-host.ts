@@ -4,7 +4,7 @@ import type { NewRecord } from './machine/packed-records.js';
 import type { Chunk } from './machine/chunk.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ConsumerSettings } from './consumers/consumer-options.js';
-import type { Life } from './lives/log-lives.js';
+import type { LogGeneration } from './lives/log-lives.js';
 import type { StartPoint } from './reading/start-point.js';
 
 export type { NewRecord };
@@ -22,7 +22,7 @@ export interface Transfer extends Chunk {
 /** The state of a stream, with the details that a stream which collects it needs. */
 export interface SourceInfo extends StreamInfo {
   /** The generations of the log, oldest first. A leader of an older release does not send them. */
-  readonly lives?: readonly Life[];
+  readonly lives?: readonly LogGeneration[];
   /** Since when the stream has been missing events without being able to store a gap record. */
   readonly failingSinceMs?: number | undefined;
 }
@@ -115,7 +115,7 @@ export interface ConsumerRequest {
 }
 
 /** Hints on how a batch of records is appended. */
-export interface AppendWishes {
+export interface AppendHints {
   /**
    * The node on whose beat (see `Beat`) the records were batched. The leader may then wait for the batches of other
    * nodes.
@@ -136,7 +136,7 @@ export interface AppendWishes {
  */
 export interface StreamHost {
   /** Stores records in order. A rejected record does not keep the others from being stored. */
-  append(stream: string, records: readonly NewRecord[], wishes?: AppendWishes): Promise<readonly AppendResult[]>;
+  append(stream: string, records: readonly NewRecord[], hints?: AppendHints): Promise<readonly AppendResult[]>;
   /** Stores one record without batching. Available only on the leader itself. */
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;

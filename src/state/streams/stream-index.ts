@@ -2,7 +2,7 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { Log } from '../../io/storage/log.js';
 import { scanLog } from './reading/log-scan.js';
-import { type IndexPlace, IndexTable } from './capacity/index-table.js';
+import { type IndexOwner, IndexTable } from './capacity/index-table.js';
 import { shortenKey } from '../../io/nodejs/shorten-key.js';
 
 /**
@@ -35,7 +35,7 @@ export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #sequences: IndexTable<number>;
 
-  constructor(log: Log, place: IndexPlace) {
+  constructor(log: Log, place: IndexOwner) {
     this.#sequences = new IndexTable(place, { kind: 'ids', sizeMax: idsMax, onEvicted: () => true });
     this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
   }

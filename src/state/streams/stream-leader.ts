@@ -8,13 +8,13 @@ import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../
 import type { AppendReceipt, StreamDefinition, StreamRetention } from './api.js';
 import { retentionOf } from './definition.js';
 import { syncOf } from './keeping.js';
-import type { LogLives } from './lives/log-lives.js';
-import type { CopiedStorage } from './stream-context.js';
+import type { LogGenerations } from './lives/log-lives.js';
+import type { ReplicatedStorage } from './stream-context.js';
 import type { AppendResult } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
 import { TopicHeads } from './reading/topic-heads.js';
 import type { IndexCapacity } from './capacity/index-capacity.js';
-import type { IndexPlace } from './capacity/index-table.js';
+import type { IndexOwner } from './capacity/index-table.js';
 import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
 
@@ -51,10 +51,10 @@ export class StreamLeader {
   /** The limits at which appends are rejected. Set only with `whenFull: refuse`. */
   readonly #refusingAt: Partial<StreamRetention> | undefined;
   /** The replicated storage. `undefined` for an unreplicated stream. */
-  readonly replicated: CopiedStorage | undefined;
+  readonly replicated: ReplicatedStorage | undefined;
   readonly #capacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
-  #lives: LogLives | undefined;
+  #generations: LogGenerations | undefined;
   /**
    * The index of recent ids. Like `#heads`, it is created on first use, and is usable once it is in `completeIndexes`.
    */
@@ -81,7 +81,7 @@ export class StreamLeader {
   constructor(
     name: string,
     definition: StreamDefinition,
-    storage: Log | CopiedStorage,
+    storage: Log | ReplicatedStorage,
     { logger, capacity }: LeaderParts,
   ) {
     const log = 'ownLog' in storage ? storage.log : storage;
@@ -100,7 +100,7 @@ export class StreamLeader {
     this.#refusingAt = refuses ? retentionOf(definition) : undefined;
   }
 
-  get indexPlace(): IndexPlace {
+  get indexPlace(): IndexOwner {
     return { stream: this.name, capacity: this.#capacity };
   }
 
@@ -115,14 +115,14 @@ export class StreamLeader {
         if (head.id !== undefined || expect !== undefined) throw error;
       }
     }
-    const receipt = this.#place(record);
+    const receipt = this.#writeUnlessDuplicate(record);
     try {
       await this.stored();
     } catch (error) {
       // A failed write may have partly reached the disk, including this record.
       throw begun(ClusterError.from(error, 'disk-failed'));
     }
-    return this.replicated === undefined ? receipt : withCopies(receipt, this.replicated.replicaCount());
+    return this.replicated === undefined ? receipt : withReplicaCount(receipt, this.replicated.replicaCount());
   }
 
   /** Like `append` for each record, but all of them wait for one promise. */
@@ -134,7 +134,7 @@ export class StreamLeader {
     }
     const results = records.map((record) => {
       try {
-        return this.#place(record);
+        return this.#writeUnlessDuplicate(record);
       } catch (error) {
         return toFailure(error);
       }
@@ -146,14 +146,14 @@ export class StreamLeader {
       const failure = { error: begun(ClusterError.from(error, 'disk-failed')) };
       return results.map((result) => ('error' in result ? result : failure));
     }
-    const copies = this.replicated?.replicaCount();
-    return copies === undefined
+    const replicas = this.replicated?.replicaCount();
+    return replicas === undefined
       ? results
-      : results.map((result) => ('error' in result ? result : withCopies(result, copies)));
+      : results.map((result) => ('error' in result ? result : withReplicaCount(result, replicas)));
   }
 
   /** Writes a record, unless its id is a duplicate. The receipt is valid once `stored()` resolves. */
-  #place(record: ReceivedRecord): AppendReceipt {
+  #writeUnlessDuplicate(record: ReceivedRecord): AppendReceipt {
     const { topic, head, expect } = record;
     const sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
     if (sequence !== undefined) return { sequence, repeated: true };
@@ -193,7 +193,7 @@ export class StreamLeader {
   write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkCapacity();
-    this.#lives?.begin();
+    this.#generations?.begin();
     const sequence = this.log.append(
       { topic, headers: 'bytes' in head ? head.bytes : headToBytes(head), value },
       timing,
@@ -205,7 +205,7 @@ export class StreamLeader {
   /** Appends a batch of records that come from another log. */
   writeBatch(batch: NewBatch): void {
     if (this.#refusal !== undefined) throw this.#refusal;
-    this.#lives?.begin();
+    this.#generations?.begin();
     const first = this.log.appendBatch(batch);
     if (!this.#hasIndex) return;
     if (batch.origin !== undefined) this.#watcher?.addOrigin(batch.origin);
@@ -222,8 +222,8 @@ export class StreamLeader {
    * Sets the generations of the log. A generation begins before its first record is written, and is stored before that
    * record is confirmed.
    */
-  useLives(lives: LogLives): void {
-    this.#lives = lives;
+  useLives(generations: LogGenerations): void {
+    this.#generations = generations;
   }
 
   watch(watcher: RecordWatcher | undefined): void {
@@ -276,16 +276,18 @@ export class StreamLeader {
     // All records of one turn share the promise, so attach the handler only once.
     if (this.#hasIndex && stored !== this.#lastStored) {
       this.#lastStored = stored;
-      stored.catch(() => this.#doubtIndexes());
+      stored.catch(() => this.#invalidateIndexes());
     }
-    return this.#lives?.isPending === true ? Promise.all([stored, this.#lives.stored()]).then(() => undefined) : stored;
+    return this.#generations?.isPending === true
+      ? Promise.all([stored, this.#generations.stored()]).then(() => undefined)
+      : stored;
   }
 
   /**
    * Discards the indexes after a failed write, because they contain records that were not stored. They are rebuilt when
    * they are needed.
    */
-  #doubtIndexes(): void {
+  #invalidateIndexes(): void {
     this.#ids?.release();
     this.#heads?.release();
     this.#ids = undefined;
@@ -365,8 +367,8 @@ function headToBytes(head: RecordHead): Uint8Array {
   return (lastHead.bytes = headWriter.view());
 }
 
-function withCopies({ sequence, repeated }: AppendReceipt, copies: number): AppendReceipt {
-  return { sequence, repeated, copies };
+function withReplicaCount({ sequence, repeated }: AppendReceipt, replicas: number): AppendReceipt {
+  return { sequence, repeated, copies: replicas };
 }
 
 function toFailure(error: unknown): { readonly error: ClusterError } {

@@ -36,7 +36,7 @@ const smallValues = new SmallValueWriter();
 const largeInRowMax = 64;
 
 /** Returns true if the event itself is the problem, so that no stream could store it however much space it has. */
-function isFaultOfEvent(error: unknown): error is ClusterError {
+function isInvalidEventError(error: unknown): error is ClusterError {
   return error instanceof ClusterError && (error.code === 'too-large' || error.code === 'invalid-value');
 }
 
@@ -74,8 +74,8 @@ export class StreamRecorder {
   /** The last promise of the leader that was watched for a failure. */
   #stored: Promise<void> | undefined;
   /** Clears the warning. Set while the stream rejects events. */
-  #clearConcern: (() => void) | undefined;
-  #leftOutLog: LimitedLog | undefined;
+  #clearWarning: (() => void) | undefined;
+  #skippedLog: LimitedLog | undefined;
 
   constructor(leader: StreamLeader, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#leader = leader;
@@ -119,7 +119,7 @@ export class StreamRecorder {
     this.#cancelRetry?.();
     this.feed.subscription.stop();
     this.#claim?.release();
-    this.#clearConcern?.();
+    this.#clearWarning?.();
     this.#tryWriteMissed();
   }
 
@@ -142,13 +142,13 @@ export class StreamRecorder {
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
       this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, timing);
     } catch (error) {
-      if (isFaultOfEvent(error)) this.#reportLeftOut(topic, error);
+      if (isInvalidEventError(error)) this.#reportSkipped(topic, error);
       else this.#reportStop(error);
       this.#fail(this.#parts.clock.wallMs(), error);
       throw error;
     }
-    this.#clearConcern?.();
-    this.#clearConcern = undefined;
+    this.#clearWarning?.();
+    this.#clearWarning = undefined;
     this.#gapAtLimit = undefined;
     const stored = this.#leader.stored(timing);
     // All events of one write share the promise, so attach the handler only once.
@@ -161,7 +161,7 @@ export class StreamRecorder {
   }
 
   #reportStop(error: unknown): void {
-    this.#clearConcern ??= this.#parts.concerns.raise({
+    this.#clearWarning ??= this.#parts.concerns.raise({
       kind: 'stopped',
       subject: `the recording of stream ${this.#leader.name}`,
       message: `Events are not recorded: ${errorText(error)}`,
@@ -174,14 +174,14 @@ export class StreamRecorder {
    * Reports an event that can never be stored. The warning stays after the next event, because a consumer skips the gap
    * silently.
    */
-  #reportLeftOut(topic: string, error: ClusterError): void {
+  #reportSkipped(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
     const stream = this.#leader.name;
     const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
     // Set this directly, because the warning of `#miss` would blame a lost node or the disk.
     this.#missedSinceMs ??= clock.wallMs();
-    this.#leftOutLog ??= new LimitedLog(logger, clock);
-    this.#leftOutLog.warn('a stream cannot store an event, and shows a gap in its place', { stream, topic, error });
+    this.#skippedLog ??= new LimitedLog(logger, clock);
+    this.#skippedLog.warn('a stream cannot store an event, and shows a gap in its place', { stream, topic, error });
     const message = `An event on ${topic} was not recorded: ${errorText(error)}`;
     concerns.raise({ kind: 'lost', subject: `events for stream ${stream}`, message, remedy });
   }

@@ -74,7 +74,7 @@ async function* serveMember(
       queue.end();
     },
   });
-  void obey(iterator, port, queue).catch((error: unknown) => {
+  void handleMemberMessages(iterator, port, queue).catch((error: unknown) => {
     failure = ClusterError.from(error, 'link-lost');
     queue.end();
   });
@@ -87,7 +87,7 @@ async function* serveMember(
   if (failure !== undefined) throw failure;
 }
 
-async function obey(
+async function handleMemberMessages(
   messages: AsyncIterator<MemberMessage>,
   port: MemberPort,
   queue: PushQueue<LeaderMessage>,

@@ -3,7 +3,7 @@ import type { CleanedRecords, Log } from '../../io/storage/log.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 
 /** Number of new records between two checks for records to delete. */
-const lookEvery = 10_000;
+const checkEvery = 10_000;
 
 /**
  * Compacts the log of a stream that retains only the newest records of each topic. The files are rewritten once as many
@@ -16,9 +16,9 @@ export class TopicCleaner {
   readonly #newest: NewestPerTopic;
   readonly #logger: Logger;
   /** Records added since the last compaction began. */
-  #fresh = 0;
+  #addedCount = 0;
   /** Records that the last compaction retained. The index counts fewer if it has evicted topics. */
-  #left = 0;
+  #retainedCount = 0;
   #isCleaning = false;
   /** True if another check was requested while one was running. */
   #isDue = false;
@@ -28,13 +28,13 @@ export class TopicCleaner {
     this.#log = log;
     this.#newest = newest;
     this.#logger = logger;
-    this.#fresh = log.next - log.first;
+    this.#addedCount = log.next - log.first;
   }
 
   /** Call it for each appended record. */
   added(): void {
-    this.#fresh += 1;
-    if (this.#fresh % lookEvery === 0) void this.check();
+    this.#addedCount += 1;
+    if (this.#addedCount % checkEvery === 0) void this.check();
   }
 
   /** Trims the log to its oldest retained record, and compacts it if enough records have been added. */
@@ -48,7 +48,7 @@ export class TopicCleaner {
       // A newer record supersedes an older one only once it is durable.
       await this.#log.stored('synced');
       this.#log.trim(oldest);
-      if (this.#fresh >= Math.max(lookEvery, count, this.#left)) await this.#clean();
+      if (this.#addedCount >= Math.max(checkEvery, count, this.#retainedCount)) await this.#clean();
     } catch (error) {
       this.#logger.warn('old records of a stream could not be deleted; it is retried', {
         stream: this.#stream,
@@ -61,12 +61,12 @@ export class TopicCleaner {
   }
 
   async #clean(): Promise<void> {
-    this.#fresh = 0;
-    this.#left = 0;
+    this.#addedCount = 0;
+    this.#retainedCount = 0;
     const isNeeded = (topic: string, sequence: number): boolean => {
-      const isKept = this.#newest.isRetained(topic, sequence);
-      if (isKept) this.#left += 1;
-      return isKept;
+      const isRetained = this.#newest.isRetained(topic, sequence);
+      if (isRetained) this.#retainedCount += 1;
+      return isRetained;
     };
     for (let at: number | undefined = this.#log.first; at !== undefined;) {
       const cleaned: CleanedRecords | undefined = await this.#log.clean?.(at, isNeeded);

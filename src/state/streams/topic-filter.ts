@@ -9,21 +9,21 @@ const topicsMax = 10_000;
  * Heap budget for the match caches of all filters together, because a client chooses the topics and the number of its
  * readers. Above it, all caches are cleared.
  */
-const answersBytesMax = 16 * 1024 * 1024;
-const answerBytes = 64;
+const cacheBytesMax = 16 * 1024 * 1024;
+const cacheEntryBytes = 64;
 
-let answers = new WeakMap<TopicFilter, Map<string, boolean>>();
-let answersBytes = 0;
+let matchCaches = new WeakMap<TopicFilter, Map<string, boolean>>();
+let cacheBytes = 0;
 
-function remember(filter: TopicFilter, topic: string, isMatch: boolean): void {
-  answersBytes += answerBytes + 2 * topic.length;
-  if (answersBytes > answersBytesMax) {
-    answers = new WeakMap();
-    answersBytes = 0;
+function cacheMatch(filter: TopicFilter, topic: string, isMatch: boolean): void {
+  cacheBytes += cacheEntryBytes + 2 * topic.length;
+  if (cacheBytes > cacheBytesMax) {
+    matchCaches = new WeakMap();
+    cacheBytes = 0;
   }
-  const known = answers.get(filter) ?? new Map<string, boolean>();
+  const known = matchCaches.get(filter) ?? new Map<string, boolean>();
   if (known.size >= topicsMax) known.clear();
-  answers.set(filter, known.set(topic, isMatch));
+  matchCaches.set(filter, known.set(topic, isMatch));
 }
 
 /**
@@ -44,15 +44,15 @@ export class TopicFilter {
 
   matches(topic: string, sequence: number): boolean {
     // A record without a topic is a gap marker, which every reader gets.
-    return (topic === '' || this.#isWanted(topic)) && this.#newest?.isRetained(topic, sequence) !== false;
+    return (topic === '' || this.#matchesTopic(topic)) && this.#newest?.isRetained(topic, sequence) !== false;
   }
 
-  #isWanted(topic: string): boolean {
-    const known = answers.get(this)?.get(topic);
+  #matchesTopic(topic: string): boolean {
+    const known = matchCaches.get(this)?.get(topic);
     if (known !== undefined) return known;
     const segments = topicToSegments(topic);
     const isMatch = this.#patterns.some((pattern) => matchesPattern(pattern, segments));
-    remember(this, topic, isMatch);
+    cacheMatch(this, topic, isMatch);
     return isMatch;
   }
 
@@ -83,9 +83,9 @@ export class TopicFilter {
       const { sequence } = cursor;
       // Records between two others may have been removed.
       const isNext = sequence === first + count;
-      const isWanted = this.matches(cursor.topic, sequence);
-      if (!isWanted || !isNext) close();
-      if (!isWanted) continue;
+      const isSelected = this.matches(cursor.topic, sequence);
+      if (!isSelected || !isNext) close();
+      if (!isSelected) continue;
       if (count === 0) {
         start = cursor.recordStart;
         first = sequence;

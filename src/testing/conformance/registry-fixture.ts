@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { sleep } from '../../base/time/waiting.js';
 import { RegistryClient } from '../../state/registry/client/registry-client.js';
-import { repeat } from '../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../state/registry/client/waiting.js';
 import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.js';
 import { testClientOptions } from '../registry-test-client.js';
 
@@ -64,7 +64,7 @@ export class RegistryTest {
 
   /** Retries a call until an outage is over. */
   repeat<T>(call: () => Promise<T>): Promise<T> {
-    return repeat(this.clock, this.#closed.signal, call);
+    return retryUntilAborted(this.clock, this.#closed.signal, call);
   }
 
   /** Subscribes to `items`, and returns a live array to which they are appended. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../base/assert.js';
 import { openDocument } from '../../state/resources/api/open-document.js';
-import { readSources, refuseFaults } from '../../state/resources/read-sources.js';
+import { readSources, combineErrors } from '../../state/resources/read-sources.js';
 import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { describeCases, type TestRunner } from './suite.js';
 
@@ -60,6 +60,6 @@ const cases: Readonly<Record<string, (fixture: ResourceKindFixture) => Promise<v
 
 async function toDocument(text: string): Promise<ResourceDocument> {
   const { drafts, faults } = await readSources([{ file: 'fixture', text }], () => '');
-  if (faults.length > 0) throw refuseFaults(faults);
+  if (faults.length > 0) throw combineErrors(faults);
   return openDocument(must([...drafts.values()][0], 'a document').resource);
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { emptyBytes } from '../../../src/base/bytes.js';
-import { askStatus } from '../../../src/state/registry/embedded/ask-status.js';
+import { fetchStatus } from '../../../src/state/registry/embedded/ask-status.js';
 import type { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { createGuest } from '../../state/registry/embedded/voter-cluster.js';
 
@@ -10,7 +10,7 @@ export const names = ['a', 'b', 'c'];
 /** The node that leads the registry. */
 export async function findLeader(cluster: SimCluster): Promise<string> {
   const guest = createGuest(cluster);
-  const all = await cluster.settle(Promise.all(names.map((name) => askStatus(guest, `${name}:7700`))));
+  const all = await cluster.settle(Promise.all(names.map((name) => fetchStatus(guest, `${name}:7700`))));
   return must(names[all.findIndex((status) => 'role' in status && status.role === 'leader')], 'a leader');
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { every } from '../../../src/base/time/every.js';
-import { claimToText } from '../../../src/state/placement/claim-text.js';
+import { claimToJson } from '../../../src/state/placement/claim-text.js';
 import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
 import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
@@ -21,7 +21,7 @@ describe('the ledger of a strict role', () => {
         return { term, session: ledger.session ?? '', holders: [], listedIn: 0, isLeased: true };
       };
       for (const slot of taken) {
-        await cluster.settle(registry.put(`/placement/words/slots/${slot}`, claimToText(claimOf('b'))));
+        await cluster.settle(registry.put(`/placement/words/slots/${slot}`, claimToJson(claimOf('b'))));
       }
       let commits = 0;
       const commit = registry.commit.bind(registry);
@@ -54,7 +54,7 @@ describe('the ledger of a strict role', () => {
     assert.deepEqual([...ledger.unreadable], [path]);
     const term = { counter: 1, node: 'b', epoch: 1 };
     await cluster.settle(
-      registry.put(path, claimToText({ term, session: '', holders: [], listedIn: 0, isLeased: true })),
+      registry.put(path, claimToJson({ term, session: '', holders: [], listedIn: 0, isLeased: true })),
     );
     await cluster.until(() => ledger.unreadable.size === 0);
   });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { readRoleRow, writeRoleRow } from '../../../src/state/placement/placement-rows.js';
-import { SinkCopies } from '../../../src/state/placement/sink-copies.js';
+import { SinkReplicas } from '../../../src/state/placement/sink-copies.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { PlacedNodes } from './placed-nodes.js';
 
@@ -11,7 +11,7 @@ describe('replicas for the rules of other nodes', () => {
     const listeners: ((deletedId: undefined) => void)[] = [];
     let isLeaving = true;
     let joinCount = 0;
-    const copies = new SinkCopies({
+    const copies = new SinkReplicas({
       self: 'b',
       clock: cluster.simulator,
       logger: silentLogger,

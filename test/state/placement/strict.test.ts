@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { Takeovers } from '../../../src/state/placement/machine/takeovers.js';
-import { claimToText, textToClaim } from '../../../src/state/placement/claim-text.js';
+import { claimToJson, jsonToClaim } from '../../../src/state/placement/claim-text.js';
 import { SlotCalls } from '../../../src/state/placement/slot-calls.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
@@ -141,11 +141,11 @@ describe('strict keys with three voters', () => {
 describe('the claim of a strict slot', () => {
   it('is read in version 1, and refused in any other form', () => {
     const text = '{"version":1,"token":7,"owner":"a","epoch":3,"session":"s","holders":["a","b"],"listedIn":6}';
-    const claim = textToClaim(text);
+    const claim = jsonToClaim(text);
     assert.ok(claim);
-    assert.equal(claimToText(claim), text);
+    assert.equal(claimToJson(claim), text);
     const wrong = ['', 'null', '[]', text.replace(':1', ':2'), text.replace('7', '-7'), text.replace('"b"', '1')];
-    for (const one of wrong) assert.equal(textToClaim(one), undefined);
+    for (const one of wrong) assert.equal(jsonToClaim(one), undefined);
   });
 });
 

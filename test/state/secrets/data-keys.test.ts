@@ -6,7 +6,7 @@ import { openEntry, sealEntry } from '../../../src/features/devices/directory/se
 import { healthOf } from '../../../src/host/concerns.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { absenceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
+import { departedGraceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
@@ -455,7 +455,7 @@ describe('the data key @slow', () => {
     await vault.plant('PLANTED-1');
     await vault.restart('a', { dataKey: first });
     await vault.settle(vault.stop('b'));
-    await vault.pass(absenceMs - 10_000);
+    await vault.pass(departedGraceMs - 10_000);
     assert.match(vault.concerns().join(), /is not that of b$/);
     await vault.complete();
     assert.deepEqual(vault.find('PLANTED'), ['b %24state']);

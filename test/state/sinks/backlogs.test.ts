@@ -9,7 +9,7 @@ import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { mergeLags } from '../../../src/host/lag.js';
 import { lagsToLines } from '../../../src/state/resources/commands/resource-lines.js';
-import type { KeepOutcome, KeptEvent } from '../../../src/state/sinks/api.js';
+import type { KeepOutcome, SinkEvent } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
@@ -91,7 +91,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     const taken: unknown[] = [];
     const startMs = cluster.simulator.now();
     let isSlow = true;
-    const take = (event: KeptEvent): undefined => {
+    const take = (event: SinkEvent): undefined => {
       if (isSlow && taken.length * 2000 > cluster.simulator.now() - startMs) {
         throw new ClusterError('overloaded', 'its outputs wait');
       }
@@ -292,7 +292,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual([outputs, lost, paused], [[], 1, 1]);
   });
 
-  async function claim(take: (event: KeptEvent) => Promise<unknown> | undefined): Promise<void> {
+  async function claim(take: (event: SinkEvent) => Promise<unknown> | undefined): Promise<void> {
     const sink = { kind: 'rule', name: 'r', patterns: ['/in/**'], group: 'g', takesBacklog: true, take } as const;
     cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: { name: 'g', strategy: 'oldest' } });
     await cluster.settle(sinksOf('a').claim(sink).known());

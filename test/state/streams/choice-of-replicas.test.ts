@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { CopyChoice } from '../../../src/state/streams/copies/copy-choice.js';
+import { FollowerChoice } from '../../../src/state/streams/copies/copy-choice.js';
 import type { ReplicaStatus } from '../../../src/state/streams/copies/copy-peer.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { OtherReplicas } from '../../../src/state/streams/copies/other-replicas.js';
@@ -50,7 +50,7 @@ describe('the followers of a stream led by node a1 on host a', () => {
   ): readonly string[] {
     const dataNodes = () =>
       nodes.map((name) => ({ name, epoch: 1, copies: undefined, isLeaving: false, isCurrent: true }));
-    const choice = new CopyChoice(
+    const choice = new FollowerChoice(
       { row },
       { self: 'a1', dataNodes, hostOf: (name) => name[0], zoneOf: (name) => zones[name] },
     );

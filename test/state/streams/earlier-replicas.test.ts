@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { CopiedStreams } from '../../../src/state/streams/copies/copied-streams.js';
+import { ReplicatedStreams } from '../../../src/state/streams/copies/copied-streams.js';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
@@ -61,7 +61,7 @@ describe('a stream whose leader runs an earlier release', () => {
       return dataNodes.call(this).map((node) => Object.assign(node, { isCurrent: node.name === 'b' }));
     });
     const error = new ClusterError('incompatible', 'method check is not served');
-    mock.method(CopiedStreams.prototype, 'check', () => Promise.reject(error));
+    mock.method(ReplicatedStreams.prototype, 'check', () => Promise.reject(error));
     lines.length = 0;
   }
 });

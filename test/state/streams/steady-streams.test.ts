@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { CopyChoice } from '../../../src/state/streams/copies/copy-choice.js';
+import { FollowerChoice } from '../../../src/state/streams/copies/copy-choice.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 describe('the leader of a stream that has all its followers', () => {
@@ -12,7 +12,7 @@ describe('the leader of a stream that has all its followers', () => {
     await nodes.define('a', { copies: 2, strict: true });
     await nodes.start('c');
     await nodes.append('a', 'one');
-    const searches = mock.method(CopyChoice.prototype, 'findNext').mock;
+    const searches = mock.method(FollowerChoice.prototype, 'findNext').mock;
     await nodes.cluster.pass(20_000);
     // One for each tick would be 80.
     assert.ok(searches.callCount() >= 3 && searches.callCount() <= 4, `${searches.callCount()} searches`);

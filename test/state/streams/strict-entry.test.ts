@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import type { LogFields } from '../../../src/base/logger.js';
-import type { CopyParts } from '../../../src/state/streams/copies/copy-context.js';
+import type { ReplicationParts } from '../../../src/state/streams/copies/copy-context.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';
 import { ReplicaCluster } from './replica-cluster.js';
@@ -23,7 +23,7 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
   };
   const parts: unknown = { self: 'a', clock: { now: () => 0 }, registry, dataNodes: () => [] };
   const row: unknown = { id: 'id', holder: 'disk of a', terms: [] };
-  const entry = new StrictEntry('orders', parts as CopyParts);
+  const entry = new StrictEntry('orders', parts as ReplicationParts);
   await entry.takeOver(row as HeldRow, 'first');
   await registry.put('', JSON.stringify({ ...JSON.parse(stored.value), ...change }), { ifRevision: stored.revision });
   return { entry, stored };

@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
 import { readLoginName } from '../../../src/base/tenant-names.js';
 import type { ResourceDifference } from '../../../src/state/resources/api.js';
-import type { DocumentFault } from '../../../src/state/resources/api/open-document.js';
+import type { DocumentError } from '../../../src/state/resources/api/open-document.js';
 import { address } from '../../data/addresses.js';
 import { get, messageOf, post, useApi } from '../../data/api.js';
 import type { EditorProps } from '../../forms/code-editor.js';
@@ -116,7 +116,7 @@ function useSchema(kind: string, value: unknown, session: SessionInfo): FormSche
 }
 
 interface Check {
-  readonly faults: readonly DocumentFault[];
+  readonly faults: readonly DocumentError[];
   readonly error?: string;
 }
 
@@ -180,7 +180,7 @@ interface FormProps {
   readonly setText: (text: string) => void;
   readonly read: ReturnType<typeof readYaml>;
   readonly schema: FormSchema | undefined;
-  readonly faults: readonly DocumentFault[];
+  readonly faults: readonly DocumentError[];
 }
 
 function Form({ text, setText, read, schema, faults }: FormProps): VNode {

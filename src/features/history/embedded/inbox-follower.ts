@@ -5,7 +5,7 @@ import { createYield } from '../../../base/time/turns.js';
 import { waitFor, waitUntil } from '../../../base/time/waiting.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
-import { batchesToPieces, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
+import { batchesToSlices, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
 import type { HistoryPoint } from '../api.js';
 import type { Taken } from '../intake/history-intake.js';
 import { OwnTimes } from '../intake/own-times.js';
@@ -103,7 +103,7 @@ export class InboxFollower {
     const unlisten = this.#end.listen(() => source.close());
     try {
       for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
-        for (const batch of [...batchesToPieces(chunk.batches)].flat()) {
+        for (const batch of [...batchesToSlices(chunk.batches)].flat()) {
           if (batch.kind === 'gap' && (await this.#ledger.isReplaced())) {
             throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }

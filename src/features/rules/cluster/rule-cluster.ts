@@ -14,7 +14,7 @@ import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
 import { PeerQuestions } from './peer-questions.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
-import { sparedRecordsOf } from '../../../state/placement/api/spared-records.js';
+import { retainedRecordsOf } from '../../../state/placement/api/spared-records.js';
 
 /** Number of placement slots per rule. It is small, because each rule is a role and a node can have hundreds. */
 const slots = 64;
@@ -69,7 +69,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   });
   await mutes.start();
   return {
-    spared: sparedRecordsOf(node),
+    spared: retainedRecordsOf(node),
     placement,
     slots,
     clockId: nameToClockId(node.name),

@@ -32,7 +32,7 @@ import { readTrialEvent } from '../trial/trial-event.js';
 import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import type { PastRequest, PastResult } from '../trial/past-answers.js';
-import { hiddenText } from '../../../state/resources/api/hide-secrets.js';
+import { hiddenPlaceholder } from '../../../state/resources/api/hide-secrets.js';
 
 /** Returns the `ServedRules` of a node. The first call registers the service `scalebus.rules`. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
@@ -242,7 +242,7 @@ async function withSources<Result>(
   }
   // Replace masked secrets, which is safe because a check or dry run sends nothing. This placeholder is valid for every
   // secret, and has the same length, so columns do not shift.
-  const text = given.replaceAll(hiddenText, 'https://hidden');
+  const text = given.replaceAll(hiddenPlaceholder, 'https://hidden');
   // Apply the YAML limits here. The compiler has none, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };
   const sources = [{ file: 'rule', text, otherFields: resourceFields, heap }];

@@ -14,7 +14,7 @@ import type { QueueHost } from '../receivers/stored-queue.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { ChangeAnswer } from './change-questions.js';
 import type { Uptime } from '../../devices/api/uptime.js';
-import type { SparedRecords } from '../../../state/placement/api/spared-records.js';
+import type { RetainedRecords } from '../../../state/placement/api/spared-records.js';
 
 /** The services that a node provides to rules with state or with `with`. */
 export interface RuleHost {
@@ -107,7 +107,7 @@ export type FindRemovals = (
 /** The interface to the other nodes that run rules. */
 export interface RuleCluster {
   /** Records that are retained for a rollback. Undefined without a data directory. */
-  readonly spared?: SparedRecords | undefined;
+  readonly spared?: RetainedRecords | undefined;
   readonly placement: Pick<Placement, 'join' | 'call'>;
   /** Number of slots of each rule. */
   readonly slots: number;

@@ -7,7 +7,7 @@ import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { findStoringMembers } from '../../../host/member-traits.js';
 import {
-  askPeersMs,
+  probePeersMs,
   chooseAnnouncedMs,
   chooseAvoided,
   Degradation,
@@ -18,14 +18,14 @@ import { degradedRow, syncRow } from '../placement-rows.js';
 /** A cluster with at least this many nodes with a data directory must survive two concurrent failures. */
 export const largeClusterNodes = 5;
 
-const lookMs = 250;
+const checkIntervalMs = 250;
 /**
  * Time without a response after which a link counts as stuck. On a flapping network, TCP's backoff can make a link miss
  * the seconds in which the network works.
  */
 const stuckLinkMs = 6000;
 const nobody: readonly string[] = [];
-const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
+const causeMessages: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
   'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
   'cut-off': { fault: 'was partitioned from all other nodes', remedy: 'Check its network.' },
 };
@@ -38,9 +38,9 @@ const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonl
 export class DegradedNodes {
   readonly #host: FeatureHost;
   readonly #own = new Degradation();
-  #lookedAt = Number.NEGATIVE_INFINITY;
-  #clearConcern: (() => void) | undefined;
-  #isLookPlanned = false;
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #clearWarning: (() => void) | undefined;
+  #isCheckScheduled = false;
   #announcedSyncMs = 0;
 
   constructor(host: FeatureHost) {
@@ -54,15 +54,15 @@ export class DegradedNodes {
   check(): void {
     const { environment, stopRequested } = this.#host;
     const now = environment.clock.now();
-    if (now - this.#lookedAt >= lookMs / 2) this.#judge(now);
-    if (this.#own.cause === undefined || this.#isLookPlanned || stopRequested.cancelled) return;
+    if (now - this.#checkedAt >= checkIntervalMs / 2) this.#judge(now);
+    if (this.#own.cause === undefined || this.#isCheckScheduled || stopRequested.cancelled) return;
     // While degraded, use a timer: the others may take all data away from this node, and then no tick would see it
     // recover.
-    this.#isLookPlanned = true;
+    this.#isCheckScheduled = true;
     const unlisten = stopRequested.listen(
-      atGrid(environment.clock, lookMs, () => {
+      atGrid(environment.clock, checkIntervalMs, () => {
         unlisten();
-        this.#isLookPlanned = false;
+        this.#isCheckScheduled = false;
         this.check();
       }),
     );
@@ -110,13 +110,13 @@ export class DegradedNodes {
   #judge(now: MonotonicMs): void {
     const { storage, clusterParts } = this.#host;
     const { cause } = this.#own;
-    const silencesMs = clusterParts.links.measureSilence(askPeersMs);
-    this.#lookedAt = now;
+    const silencesMs = clusterParts.links.measureSilence(probePeersMs);
+    this.#checkedAt = now;
     const speed = storage?.readSpeed?.() ?? { slowSyncs: 0, syncMs: 0 };
     this.#own.update({ ...speed, listPeerSyncsMs: () => this.#listPeerSyncsMs(), silencesMs }, now);
     this.#announceSpeed(chooseAnnouncedMs(speed.syncMs, this.#announcedSyncMs));
     if (this.#own.cause !== cause) this.#announce(this.#own.cause);
-    this.#updateConcern();
+    this.#updateWarning();
   }
 
   #listPeerSyncsMs(): readonly number[] {
@@ -145,7 +145,7 @@ export class DegradedNodes {
       environment.logger.info('this node is not degraded any more');
     } else {
       clusterParts.placementTable.set(degradedRow, emptyBytes);
-      environment.logger.warn(`this node is degraded, because it ${texts[cause].fault}`);
+      environment.logger.warn(`this node is degraded, because it ${causeMessages[cause].fault}`);
     }
   }
 
@@ -153,15 +153,15 @@ export class DegradedNodes {
    * Raises or clears the health warning. Nothing is at risk while the others still wait for this node, as in a cluster
    * of two, or when all disks are slow.
    */
-  #updateConcern(): void {
+  #updateWarning(): void {
     const { name } = this.#host;
     const { cause } = this.#own;
     if (cause === undefined || !this.findAvoided(() => this.#listStoring()).includes(name)) {
-      this.#clearConcern?.();
+      this.#clearWarning?.();
       return;
     }
-    const { fault, remedy } = texts[cause];
-    this.#clearConcern = healthOf(this.#host).raise({
+    const { fault, remedy } = causeMessages[cause];
+    this.#clearWarning = healthOf(this.#host).raise({
       check: 'degraded',
       kind: 'at-risk',
       subject: `node ${name}`,

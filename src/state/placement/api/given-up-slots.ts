@@ -1,8 +1,8 @@
 import type { Registry } from '../../registry/api.js';
-import { claimsPath, textToClaim } from '../claim-text.js';
+import { claimsPath, jsonToClaim } from '../claim-text.js';
 
 /** The strict slots of one role whose replicas are all on the given nodes. */
-export interface GivenUpSlots {
+export interface LostSlots {
   readonly role: string;
   readonly slots: readonly number[];
 }
@@ -12,17 +12,17 @@ export interface GivenUpSlots {
  * already declared lost. Such a slot continues with what other nodes have left of it, which may be nothing. Rejects
  * like `Registry.list`.
  */
-export async function findGivenUpSlots(
+export async function findLostSlots(
   registry: Pick<Registry, 'list'>,
   nodes: ReadonlySet<string>,
-): Promise<readonly GivenUpSlots[]> {
+): Promise<readonly LostSlots[]> {
   const { entries } = await registry.list(claimsPath);
   const endedAt = new Map(entries.map(({ path, revision }) => [path, revision]));
   const roles = new Map<string, number[]>();
   for (const { path, value, revision } of entries) {
     const [role = '', kind, slot] = path.slice(claimsPath.length + 1).split('/');
     if (kind !== 'slots' || revision < (endedAt.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
-    const replicas = textToClaim(value)?.holders ?? [];
+    const replicas = jsonToClaim(value)?.holders ?? [];
     if (replicas.length === 0 || !replicas.every((node) => nodes.has(node))) continue;
     const slots = roles.get(role) ?? [];
     slots.push(Number(slot));

@@ -1,8 +1,8 @@
 import { ClusterError, readField } from '../../../base/errors.js';
 
 /** The error of an owner whose version of a role does not have a method. See `PlacementRole.methods`. */
-export function missingMethodError(method: string, text: string): ClusterError {
-  return new ClusterError('not-found', text, { ran: false, details: { missingMethod: method } });
+export function missingMethodError(method: string, message: string): ClusterError {
+  return new ClusterError('not-found', message, { ran: false, details: { missingMethod: method } });
 }
 
 /**

@@ -52,7 +52,7 @@ export function* readStoredRecords({ storage }: FeatureHost, role: string): Gene
  * Marks a search as uncertain if a slot of the role has no owner. Each node searches the slots that it owns, so no node
  * searches that one.
  */
-export function doubtUnowned(host: FeatureHost, search: TenantSearch, role: PlacedRole): void {
+export function reportUnowned(host: FeatureHost, search: TenantSearch, role: PlacedRole): void {
   const running = host.find(placement)?.placement;
   const seen = new Set<number>();
   for (let key = 0; seen.size < role.slots; key += 1) {

@@ -19,25 +19,25 @@ const joinMsMax = 5000;
 export class RoleSuccession {
   readonly #table: SharedTable;
   readonly #roleKey: string;
-  readonly #askKey: string;
+  readonly #requestKey: string;
 
   /** `table` is the placement table. */
   constructor(table: SharedTable, role: string) {
     this.#table = table;
     this.#roleKey = roleKey(role);
-    this.#askKey = successorKey(role);
+    this.#requestKey = successorKey(role);
   }
 
   /** Calls `join` whenever another node needs a successor and has none. The listener is never removed. */
   offer(join: () => void): void {
-    const look = (): void => {
+    const check = (): void => {
       const nodes = this.#table.nodes();
-      if (nodes.some((node) => this.#asks(node)) && !nodes.some((node) => this.#stays(node))) join();
+      if (nodes.some((node) => this.#requestsSuccessor(node)) && !nodes.some((node) => this.#stays(node))) join();
     };
     this.#table.listen((change) => {
-      if (change.kind === 'gone' || change.key === this.#askKey || change.key === this.#roleKey) look();
+      if (change.kind === 'gone' || change.key === this.#requestKey || change.key === this.#roleKey) check();
     });
-    look();
+    check();
   }
 
   /**
@@ -49,21 +49,21 @@ export class RoleSuccession {
     // Even a node without records needs a successor if the role has another node, which may be handing its records to
     // this one.
     if (!ownsRecords && !table.nodes().some((node) => table.rowsOf(node).has(this.#roleKey))) return;
-    table.set(this.#askKey, emptyBytes);
+    table.set(this.#requestKey, emptyBytes);
     // Wait until all peers have the request, so that nodes which stop concurrently do not take each other for
     // successors.
     await waitFor(clock, roundTripMsMax, (done) => table.whenHeld(table.revision, done));
     const isDecided = (): boolean =>
-      table.nodes().some((node) => this.#stays(node)) || table.nodes().every((node) => this.#asks(node));
-    await waitUntil(clock, joinMsMax, isDecided, (look) => table.listen(look));
+      table.nodes().some((node) => this.#stays(node)) || table.nodes().every((node) => this.#requestsSuccessor(node));
+    await waitUntil(clock, joinMsMax, isDecided, (check) => table.listen(check));
   }
 
-  #asks(node: NodeId): boolean {
-    return this.#table.rowsOf(node).has(this.#askKey);
+  #requestsSuccessor(node: NodeId): boolean {
+    return this.#table.rowsOf(node).has(this.#requestKey);
   }
 
   #stays(node: NodeId): boolean {
     const value = this.#table.rowsOf(node).get(this.#roleKey);
-    return value !== undefined && readRoleRow(value)?.phase !== 'leaving' && !this.#asks(node);
+    return value !== undefined && readRoleRow(value)?.phase !== 'leaving' && !this.#requestsSuccessor(node);
   }
 }

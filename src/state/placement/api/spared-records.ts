@@ -5,7 +5,7 @@ import type { StateStore, StateTable } from '../../../io/storage/state-store.js'
 import { headTableOf, listRoleTables, tableToRole } from './stored-roles.js';
 
 /** A key in the head table of an ended role. Its value is the revision of the resources that ended the role. */
-const sparedKey = 'spared';
+const retainedKey = 'spared';
 const deletionsPerStep = 2000;
 const movedBytesPerWrite = 262_144;
 
@@ -14,7 +14,7 @@ const movedBytesPerWrite = 262_144;
  * them. An ended role leaves its tables as a killed node would, so a rollback works like a restart. Records that a
  * changed rule or a new role of the same name replaces are moved to separate tables.
  */
-export class SparedRecords {
+export class RetainedRecords {
   readonly #state: StateStore;
   readonly #owners: DataOwners;
 
@@ -28,9 +28,9 @@ export class SparedRecords {
    * then not be deleted.
    */
   retainRole(role: string): boolean {
-    const revision = this.#listKept(roleToOwner(role)).at(-1);
+    const revision = this.#listRetainedRevisions(roleToOwner(role)).at(-1);
     if (revision === undefined) return false;
-    this.#state.write([{ table: headTableOf(role), key: sparedKey, value: textToBytes(`${revision}`) }], 'exempt');
+    this.#state.write([{ table: headTableOf(role), key: retainedKey, value: textToBytes(`${revision}`) }], 'exempt');
     return true;
   }
 
@@ -47,30 +47,32 @@ export class SparedRecords {
   prepare(role: string): void {
     const [id, ended, heads] = [roleToOwner(role), this.#findRevision(role), headTableOf(role)];
     if (ended === undefined) return;
-    if (this.isHidden(role)) return this.#setAside(role, ended);
-    const isWanted = (revision: number): boolean =>
-      revision < ended && this.#owners.isUndone(id, revision) && this.#state.table(asideOf(revision) + heads).size > 0;
-    const earlier = this.#listKept(id).find(isWanted);
-    if (earlier !== undefined) this.#setAside(role, ended);
+    if (this.isHidden(role)) return this.#archive(role, ended);
+    const isRestored = (revision: number): boolean =>
+      revision < ended &&
+      this.#owners.isUndone(id, revision) &&
+      this.#state.table(archivePrefixOf(revision) + heads).size > 0;
+    const earlier = this.#listRetainedRevisions(id).find(isRestored);
+    if (earlier !== undefined) this.#archive(role, ended);
     // The marked head table is moved away last and moved back first, so the next start completes a move that a crash
     // has interrupted.
-    const prefix = asideOf(earlier ?? ended);
+    const prefix = archivePrefixOf(earlier ?? ended);
     for (const table of [prefix + heads, ...this.#state.tables()]) {
       const own = table.slice(prefix.length);
       if (table.startsWith(prefix) && tableToRole(own) === role) this.#move(table, own);
     }
-    this.#state.table(heads).delete(sparedKey);
+    this.#state.table(heads).delete(retainedKey);
   }
 
   /** Retains a record that the newest version of a resource replaces. Throws what the state store throws. */
   retainRecord(id: string, slot: number, key: string, record: Uint8Array): void {
-    const revision = this.#listKept(id).at(-1);
+    const revision = this.#listRetainedRevisions(id).at(-1);
     if (revision !== undefined) this.#tableOf(id, revision, slot).put(key, record);
   }
 
   /** The tables written by `retainRecord` that a rollback must restore, the oldest first. */
   listUndone(id: string, slot: number): readonly StateTable[] {
-    const undone = this.#listKept(id).filter((revision) => this.#owners.isUndone(id, revision));
+    const undone = this.#listRetainedRevisions(id).filter((revision) => this.#owners.isUndone(id, revision));
     return undone.map((revision) => this.#tableOf(id, revision, slot));
   }
 
@@ -86,18 +88,20 @@ export class SparedRecords {
     const heads = headTableOf('');
     for (const table of Array.from(this.#state.tables())) {
       const role = table.startsWith(heads) ? table.slice(heads.length) : undefined;
-      if (role !== undefined) while (this.#isOver(role) && this.#deleteSome(listRoleTables(this.#state, role))) yield;
+      if (role !== undefined)
+        while (this.#isExpired(role) && this.#deleteSome(listRoleTables(this.#state, role))) yield;
       const [, revision, rest] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
-      const asideRole = tableToRole(rest ?? '');
-      const id = asideRole === undefined ? rest : roleToOwner(asideRole);
-      if (id !== undefined && !this.#listKept(id).includes(Number(revision))) while (this.#deleteSome([table])) yield;
+      const archivedRole = tableToRole(rest ?? '');
+      const id = archivedRole === undefined ? rest : roleToOwner(archivedRole);
+      if (id !== undefined && !this.#listRetainedRevisions(id).includes(Number(revision)))
+        while (this.#deleteSome([table])) yield;
     }
   }
 
-  #setAside(role: string, revision: number): void {
+  #archive(role: string, revision: number): void {
     const tables = listRoleTables(this.#state, role);
-    if (this.#isOver(role)) while (this.#deleteSome(tables));
-    else for (const table of tables) this.#move(table, asideOf(revision) + table);
+    if (this.#isExpired(role)) while (this.#deleteSome(tables));
+    else for (const table of tables) this.#move(table, archivePrefixOf(revision) + table);
   }
 
   #move(from: string, to: string): void {
@@ -114,23 +118,23 @@ export class SparedRecords {
     }
   }
 
-  #isOver(role: string): boolean {
+  #isExpired(role: string): boolean {
     const revision = this.#findRevision(role);
-    return revision !== undefined && !this.#listKept(roleToOwner(role)).includes(revision);
+    return revision !== undefined && !this.#listRetainedRevisions(roleToOwner(role)).includes(revision);
   }
 
   /**
    * The revisions of a resource whose discarded records are retained. None while the state store is more than 75% full:
    * it is held in memory too, and ended roles must not take the space of running ones.
    */
-  #listKept(id: string): readonly number[] {
-    const kept = this.#owners.listRetainedRevisions(id);
-    const size = kept.length === 0 ? undefined : this.#state.size;
-    return size !== undefined && size.bytes > 0.75 * size.bytesMax ? [] : kept;
+  #listRetainedRevisions(id: string): readonly number[] {
+    const revisions = this.#owners.listRetainedRevisions(id);
+    const size = revisions.length === 0 ? undefined : this.#state.size;
+    return size !== undefined && size.bytes > 0.75 * size.bytesMax ? [] : revisions;
   }
 
   #findRevision(role: string): number | undefined {
-    const bytes = this.#state.table(headTableOf(role)).get(sparedKey);
+    const bytes = this.#state.table(headTableOf(role)).get(retainedKey);
     return bytes && Number(bytesToText(bytes));
   }
 
@@ -144,8 +148,8 @@ export class SparedRecords {
     for (const table of tables) {
       if (changes.length >= deletionsPerStep) break;
       // The heads are deleted in one write with their mark, so that whatever a crash leaves is still marked.
-      const most = table.startsWith(headTableOf('')) ? Infinity : deletionsPerStep;
-      for (const [key] of this.#state.table(table).entries()) if (changes.push({ table, key }) >= most) break;
+      const changesMax = table.startsWith(headTableOf('')) ? Infinity : deletionsPerStep;
+      for (const [key] of this.#state.table(table).entries()) if (changes.push({ table, key }) >= changesMax) break;
     }
     this.#state.write(changes);
     return changes.length > 0;
@@ -153,7 +157,7 @@ export class SparedRecords {
 }
 
 /** The prefix to which the tables of a role that this revision ended are moved, once a new role has its name. */
-function asideOf(revision: number): string {
+function archivePrefixOf(revision: number): string {
   return `spared/${revision}/`;
 }
 
@@ -166,8 +170,8 @@ function roleToOwner(role: string): string {
   return kind === undefined ? '' : `${kind}/${name}`;
 }
 
-/** The `SparedRecords` of a node; `undefined` if it has no data directory. */
-export const sparedRecordsOf = perNode(
+/** The `RetainedRecords` of a node; `undefined` if it has no data directory. */
+export const retainedRecordsOf = perNode(
   'spared records',
-  (host) => host.storage && new SparedRecords(host.storage.state, dataOwnersOf(host)),
+  (host) => host.storage && new RetainedRecords(host.storage.state, dataOwnersOf(host)),
 );

@@ -9,14 +9,14 @@ export function headTableOf(role: string): string {
 }
 
 /**
- * Calls `see` now if another node has joined a role, and whenever a node writes its row for the role. `table` is the
+ * Calls `listener` now if another node has joined a role, and whenever a node writes its row for the role. `table` is the
  * placement table.
  */
-export function watchRole(table: SharedTable, role: string, see: () => void): Unlisten {
+export function watchRole(table: SharedTable, role: string, listener: () => void): Unlisten {
   const key = roleKey(role);
-  if (table.nodes().some((node) => table.rowsOf(node).has(key))) see();
+  if (table.nodes().some((node) => table.rowsOf(node).has(key))) listener();
   return table.listen((change) => {
-    if (change.kind === 'set' && change.key === key) see();
+    if (change.kind === 'set' && change.key === key) listener();
   });
 }
 

@@ -1,7 +1,7 @@
 import { findAhead } from './outsiders.js';
 import type { RoleContext } from './role-context.js';
 import type { Source } from './slot-sources.js';
-import type { Question, SlotState } from './slot-state.js';
+import type { Takeover, SlotState } from './slot-state.js';
 import { isReplica } from './strict-ledger.js';
 
 /**
@@ -15,17 +15,17 @@ import { isReplica } from './strict-ledger.js';
 export function findAwaitedReplicas(
   { self, view, peers, outsiders, now }: RoleContext,
   slot: SlotState,
-  { entry, joined, promises }: Question,
+  { entry, joined, promises }: Takeover,
   all: readonly Source[],
 ): readonly string[] {
   if (entry?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = entry;
-  const shown = all.filter(([node, history]) => isReplica(entry, node, history));
+  const responded = all.filter(([node, history]) => isReplica(entry, node, history));
   // A replica is up to date if it has not restarted since it was listed, or has a later term. Such a term began with
   // all confirmed changes, and has confirmed none.
-  const isProven = ([node, { newest }]: Source): boolean =>
+  const isUpToDate = ([node, { newest }]: Source): boolean =>
     view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
-  if (shown.length === 0 || shown.some(isProven)) return [];
+  if (responded.length === 0 || responded.some(isUpToDate)) return [];
   const hasRole = (node: string): boolean => peers.has(node) && view.present.has(node);
   const isSeen = (node: string): boolean =>
     promises.get(node)?.newest !== undefined || (promises.has(node) && joined.includes(node) && hasRole(node));
@@ -34,7 +34,7 @@ export function findAwaitedReplicas(
   // A replica may have restarted with a program that never joins the role.
   const outside = outsiders.endsOf(slot.index, now);
   for (const [node, end] of outside) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
-  const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outside]), shown);
-  const isOutnumbered = 2 * shown.length < replicas.length;
+  const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outside]), responded);
+  const isOutnumbered = 2 * responded.length < replicas.length;
   return unseen.filter((node) => ahead.includes(node) || (!outside.has(node) && (isOutnumbered || hasRole(node))));
 }

@@ -8,7 +8,7 @@ import type { SlotState } from './slot-state.js';
  */
 export class BackgroundMoves {
   readonly #context: RoleContext;
-  readonly #care: (slot: SlotState) => void;
+  readonly #reconcile: (slot: SlotState) => void;
   readonly #waiting = new Set<SlotState>();
   readonly #running = new Set<SlotState>();
   /** When the running batch began. */
@@ -19,10 +19,10 @@ export class BackgroundMoves {
    */
   #isStuck = false;
 
-  /** `care` is called for a slot when its batch begins. */
-  constructor(context: RoleContext, care: (slot: SlotState) => void) {
+  /** `reconcile` is called for a slot when its batch begins. */
+  constructor(context: RoleContext, reconcile: (slot: SlotState) => void) {
     this.#context = context;
-    this.#care = care;
+    this.#reconcile = reconcile;
   }
 
   get isIdle(): boolean {
@@ -57,7 +57,7 @@ export class BackgroundMoves {
       if (this.#running.size >= limits.backgroundMovesMax) return;
       this.#waiting.delete(slot);
       if (slot.ownership === undefined) continue;
-      this.#care(slot);
+      this.#reconcile(slot);
       if (!this.#isDone(slot)) this.#running.add(slot);
     }
   }

@@ -1,7 +1,7 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { NodeId } from '../../../base/ids.js';
 import { replicaLeaseMs } from './replica-leases.js';
-import { doubtMs, leaseMs } from './lease.js';
+import { leaseGraceMs, leaseMs } from './lease.js';
 import type { Term } from './term.js';
 
 /**
@@ -27,9 +27,9 @@ export class ClusterView {
   /** When this node last granted a lease to each node, by name. */
   readonly #leases = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
-  readonly #givenAt = new Map<string, MonotonicMs>();
+  readonly #grantedAt = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the most recent ended epoch of each node. */
-  readonly #givenBefore = new Map<string, MonotonicMs>();
+  readonly #grantedToEndedAt = new Map<string, MonotonicMs>();
   readonly #startedAt: MonotonicMs;
 
   constructor(self: NodeId, now: MonotonicMs) {
@@ -57,14 +57,15 @@ export class ClusterView {
 
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
-    for (const [node, givenAt] of this.#givenBefore) if (now - givenAt > replicaLeaseMs) this.#givenBefore.delete(node);
+    for (const [node, grantedAt] of this.#grantedToEndedAt)
+      if (now - grantedAt > replicaLeaseMs) this.#grantedToEndedAt.delete(node);
     for (const [node, epoch] of this.#present) {
-      const givenAt = this.#givenAt.get(node);
-      if (givenAt !== undefined && nodes.get(node) !== epoch) {
-        this.#givenBefore.set(node, givenAt);
-        this.#givenAt.delete(node);
+      const grantedAt = this.#grantedAt.get(node);
+      if (grantedAt !== undefined && nodes.get(node) !== epoch) {
+        this.#grantedToEndedAt.set(node, grantedAt);
+        this.#grantedAt.delete(node);
       }
-      if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + doubtMs });
+      if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + leaseGraceMs });
     }
     for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);
     for (const [node, epoch] of nodes) if (this.#present.get(node) !== epoch) this.#seenSince.set(node, now);
@@ -99,7 +100,7 @@ export class ClusterView {
     const removed = this.#removed.get(node);
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
     this.#leases.set(node, now);
-    this.#givenAt.set(node, now);
+    this.#grantedAt.set(node, now);
     return true;
   }
 
@@ -109,7 +110,7 @@ export class ClusterView {
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
-    return now - (this.#givenBefore.get(node) ?? this.#startedAt) > replicaLeaseMs;
+    return now - (this.#grantedToEndedAt.get(node) ?? this.#startedAt) > replicaLeaseMs;
   }
 
   /** True for a node that has returned after its removal, until it has had time to get a lease. */
@@ -127,8 +128,8 @@ export class ClusterView {
 
   /** True while a node that is no longer present may still be serving under a lease from this node. */
   hasOpenLease(now: MonotonicMs): boolean {
-    for (const [node, givenAt] of this.#leases) {
-      if (now - givenAt > leaseMs) this.#leases.delete(node);
+    for (const [node, grantedAt] of this.#leases) {
+      if (now - grantedAt > leaseMs) this.#leases.delete(node);
       else if (!this.#present.has(node)) return true;
     }
     return false;

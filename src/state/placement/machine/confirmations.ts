@@ -11,13 +11,13 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   const isSingle = isAlone(context, ownership);
   let number = ownership.stored;
   if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
-  else if (!isSingle) number = Math.min(number, heldByCopies(context, ownership));
+  else if (!isSingle) number = Math.min(number, heldByFollowers(context, ownership));
   else if (context.settings.copies > 1 && !context.view.isReady) return;
   if (number <= ownership.confirmed || context.isStale) return;
   assertHeld(ownership, number, isSingle);
   ownership.confirmed = number;
   ownership.progressAt = context.now;
-  answerWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
+  notifyWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
 }
 
 function assertHeld({ stored, strict, followers }: Ownership, number: number, isSingle: boolean): void {
@@ -38,11 +38,11 @@ function countHolding(followers: readonly Follower[], number: number): number {
   return count;
 }
 
-function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void {
+function notifyWaiting({ waiting, confirmed }: Ownership, replicaCount: number): void {
   let count = 0;
   while (count < waiting.length && (waiting[count]?.number ?? 0) <= confirmed) count += 1;
-  if (count === 1 && waiting.length === 1) waiting.pop()?.done(copies);
-  else for (const { done } of waiting.splice(0, count)) done(copies);
+  if (count === 1 && waiting.length === 1) waiting.pop()?.done(replicaCount);
+  else for (const { done } of waiting.splice(0, count)) done(replicaCount);
 }
 
 /** Tries to confirm the changes so far once they are on the owner's own disk. */
@@ -60,11 +60,11 @@ export function isComplete(context: RoleContext, ownership: Ownership): boolean 
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
   const { ranking, settings, self, degradedFollower } = context;
-  const able = ranking.size - Number(ranking.has(self)) - Number(degradedFollower !== undefined);
-  const wanted = Math.max(1, Math.min(settings.copies - 1, able));
-  if (strict === undefined) return followers.values().filter((one) => hasAll(ownership, one)).length >= wanted;
-  const isThere = (one: Follower): boolean => followers.get(one.node) === one && hasAll(ownership, one);
-  return isListed(strict) && strict.listed.length >= wanted && strict.listed.every(isThere);
+  const availableCount = ranking.size - Number(ranking.has(self)) - Number(degradedFollower !== undefined);
+  const required = Math.max(1, Math.min(settings.copies - 1, availableCount));
+  if (strict === undefined) return followers.values().filter((one) => isInSync(ownership, one)).length >= required;
+  const isCurrent = (one: Follower): boolean => followers.get(one.node) === one && isInSync(ownership, one);
+  return isListed(strict) && strict.listed.length >= required && strict.listed.every(isCurrent);
 }
 
 /** The number of nodes that have all confirmed changes of an owned slot, up to the role's `copies`. */
@@ -75,7 +75,7 @@ export function countReplicas({ settings }: RoleContext, { followers, confirmed 
 }
 
 /** True if a follower is responding and is not waiting for a transfer, so that it will be in sync shortly. */
-export function isComing({ isSilent, transfer }: Follower): boolean {
+export function isResponsive({ isSilent, transfer }: Follower): boolean {
   return !isSilent && transfer === undefined;
 }
 
@@ -87,13 +87,13 @@ export function isApart({ settings, ranking, self }: RoleContext, node: string):
 }
 
 /** A follower that has all confirmed changes of an owned slot. */
-export function findCopy(ownership: Ownership): Follower | undefined {
-  for (const follower of ownership.followers.values()) if (hasAll(ownership, follower)) return follower;
+export function findInSyncFollower(ownership: Ownership): Follower | undefined {
+  for (const follower of ownership.followers.values()) if (isInSync(ownership, follower)) return follower;
   return undefined;
 }
 
 /** True if a follower is responding, and has all confirmed changes. */
-export function hasAll({ confirmed }: Ownership, follower: Follower | undefined): boolean {
+export function isInSync({ confirmed }: Ownership, follower: Follower | undefined): boolean {
   return follower?.phase === 'live' && !follower.isSilent && follower.held >= confirmed;
 }
 
@@ -114,19 +114,19 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
  * The last change that enough followers have, in a role that is not strict. One follower is enough. With three replicas
  * a second one is needed too, unless that is silent or still being filled.
  */
-function heldByCopies(context: RoleContext, { followers }: Ownership): number {
+function heldByFollowers(context: RoleContext, { followers }: Ownership): number {
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
-  let [first, second, apart, coming] = [-1, -1, -1, 0];
+  let [first, second, apart, responsive] = [-1, -1, -1, 0];
   for (const follower of followers.values()) {
     const { held, isRetiring, node } = follower;
     if (isRetiring) continue;
-    if (isComing(follower)) coming += 1;
+    if (isResponsive(follower)) responsive += 1;
     if (held > apart && isApart(context, node)) apart = held;
     second = Math.max(second, Math.min(first, held));
     first = Math.max(first, held);
   }
-  return context.settings.copies === 3 && coming >= 2 ? Math.min(apart, second) : apart;
+  return context.settings.copies === 3 && responsive >= 2 ? Math.min(apart, second) : apart;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { invariant } from '../../../base/assert.js';
-import { confirmChanges, confirmWhenStored, hasAll, isApart, isComplete, isListed } from './confirmations.js';
+import { confirmChanges, confirmWhenStored, isInSync, isApart, isComplete, isListed } from './confirmations.js';
 import { type History, noHistory } from './history.js';
 import { completes } from './partial-terms.js';
 import type { KeyChange } from './placement-messages.js';
@@ -20,7 +20,7 @@ import type { Transfers } from './transfers.js';
  * - A follower that is no longer needed stays until its replacements have all confirmed changes.
  * - A node is sent `forget` only when the records are on the owner's disk, and never while the registry may list it.
  */
-export class Copies {
+export class Replicator {
   readonly #context: RoleContext;
   readonly #transfers: Transfers;
 
@@ -38,7 +38,7 @@ export class Copies {
     for (const [node, history] of ownership.taken) {
       const isSame = history.newest !== undefined && history.equals(slot.contents.history);
       if (!isSame || settings.copies === 1 || !view.present.has(node)) continue;
-      this.#sendNothing(slot, this.follow(slot, ownership, node));
+      this.#sendEmptyTransfer(slot, this.follow(slot, ownership, node));
     }
     confirmWhenStored(this.#context, slot, ownership);
   }
@@ -57,31 +57,31 @@ export class Copies {
   wait(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
     if (ownership.waiting.length === 0) ownership.progressAt = this.#context.now;
     ownership.waiting.push({ number: slot.contents.number, done });
-    if (ownership.reconciledRevision !== this.#context.revision) this.#hurry(ownership);
+    if (ownership.reconciledRevision !== this.#context.revision) this.#prioritizeTransfers(ownership);
   }
 
   /** Adds and dismisses followers. Returns true if exactly the right nodes have complete replicas. */
   reconcile(slot: SlotState, ownership: Ownership): boolean {
     const { followers } = ownership;
     for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
-    const wanted = this.#wanted(slot, ownership);
-    for (const node of wanted) if (!followers.has(node)) this.follow(slot, ownership, node);
-    const answering = followers.values().filter(({ node, isSilent }) => !isSilent && wanted.includes(node));
+    const desired = this.#desiredFollowers(slot, ownership);
+    for (const node of desired) if (!followers.has(node)) this.follow(slot, ownership, node);
+    const responding = followers.values().filter(({ node, isSilent }) => !isSilent && desired.includes(node));
     const isEnough =
-      answering.some((one) => isApart(this.#context, one.node)) ||
-      (wanted.length === 0 && this.#context.settings.confirmAlone);
-    const areLive = isEnough && answering.every((one) => one.phase === 'live');
-    const haveAll = areLive && answering.every((one) => hasAll(ownership, one));
+      responding.some((one) => isApart(this.#context, one.node)) ||
+      (desired.length === 0 && this.#context.settings.confirmAlone);
+    const areLive = isEnough && responding.every((one) => one.phase === 'live');
+    const areInSync = areLive && responding.every((one) => isInSync(ownership, one));
     for (const follower of followers.values()) {
       // The old follower stays until the new one has all confirmed changes.
-      follower.isRetiring = areLive && !wanted.includes(follower.node);
-      if (!follower.isRetiring || !haveAll || isNeeded(ownership, follower.node)) continue;
+      follower.isRetiring = areLive && !desired.includes(follower.node);
+      if (!follower.isRetiring || !areInSync || mayBeListed(ownership, follower.node)) continue;
       followers.delete(follower.node);
       this.#dismiss(slot, ownership, follower.node, slot.contents.history);
     }
-    this.#hurry(ownership);
+    this.#prioritizeTransfers(ownership);
     confirmChanges(this.#context, ownership);
-    return haveAll && followers.size === answering.length;
+    return areInSync && followers.size === responding.length;
   }
 
   /** Sends `follow` to make a node a follower, or to restart its attempt. */
@@ -124,7 +124,7 @@ export class Copies {
     }
     if (attempt === 0 && follower.phase === 'live') this.follow(slot, ownership, from);
     if (!isKnown || follower.attempt !== attempt || follower.phase !== 'greeted') return isKnown;
-    if (history.equals(own)) this.#sendNothing(slot, follower);
+    if (history.equals(own)) this.#sendEmptyTransfer(slot, follower);
     else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
     return true;
   }
@@ -155,27 +155,27 @@ export class Copies {
 
   #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
     // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
-    if (this.#context.ranking.isNew(from) || isNeeded(ownership, from)) return;
-    const isInOrder = ownership.reconciledRevision === this.#context.revision;
-    if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
+    if (this.#context.ranking.isNew(from) || mayBeListed(ownership, from)) return;
+    const isReconciled = ownership.reconciledRevision === this.#context.revision;
+    if (isReconciled && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
   /**
    * The nodes that should be followers: the next owner, the best ranked nodes for the replicas, and a spare for each
    * silent one.
    */
-  #wanted(slot: SlotState, { followers }: Ownership): readonly string[] {
+  #desiredFollowers(slot: SlotState, { followers }: Ownership): readonly string[] {
     const { ranking, settings, self, limits } = this.#context;
     const first = ranking.firstOf(slot.index);
-    const wanted = first === undefined || first === self ? [] : [first];
-    if (settings.copies === 1) return wanted;
+    const desired = first === undefined || first === self ? [] : [first];
+    if (settings.copies === 1) return desired;
     let missing = settings.copies - 1;
     for (const { name } of ranking.followersOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
-      if (name !== first) wanted.push(name);
+      if (name !== first) desired.push(name);
       if (followers.get(name)?.isSilent !== true) missing -= 1;
       if (missing === 0) break;
     }
-    return wanted;
+    return desired;
   }
 
   #checkSilence(slot: SlotState, ownership: Ownership, follower: Follower): void {
@@ -200,12 +200,12 @@ export class Copies {
   }
 
   /** Sends an empty transfer, with which a follower that is already up to date keeps its records. */
-  #sendNothing(slot: SlotState, follower: Follower): void {
+  #sendEmptyTransfer(slot: SlotState, follower: Follower): void {
     const { number, history } = slot.contents;
     follower.phase = 'loading';
     follower.owesSince = this.#context.now;
-    const piece = { slot: slot.index, attempt: follower.attempt, index: 0, number, records: [], unchanged: [] };
-    this.#context.effects.send(follower.node, { kind: 'records', ...piece, history, keep: true });
+    const chunk = { slot: slot.index, attempt: follower.attempt, index: 0, number, records: [], unchanged: [] };
+    this.#context.effects.send(follower.node, { kind: 'records', ...chunk, history, keep: true });
   }
 
   #sendRecords(slot: SlotState, ownership: Ownership, follower: Follower, known: History): void {
@@ -221,11 +221,11 @@ export class Copies {
     follower.owesSince = undefined;
     follower.transfer = { slot, to: node, attempt, known, isCurrent, onSent };
     this.#transfers.add(follower.transfer, 'move');
-    this.#hurry(ownership);
+    this.#prioritizeTransfers(ownership);
   }
 
   /** Raises the priority of the slot's transfers if no follower is ready to acknowledge changes. */
-  #hurry({ followers, waiting }: Ownership): void {
+  #prioritizeTransfers({ followers, waiting }: Ownership): void {
     if (this.#context.settings.copies === 1) return;
     for (const { phase, transfer, isSilent } of followers.values()) {
       if (phase !== 'greeted' && transfer === undefined && !isSilent) return;
@@ -237,7 +237,7 @@ export class Copies {
 
   /** Sends `forget`, which lets a node delete its records, once they are stored on this node. */
   #dismiss(slot: SlotState, ownership: Ownership, node: string, history: History): void {
-    invariant(!isNeeded(ownership, node), 'that a replica keeps its records while the registry may list it');
+    invariant(!mayBeListed(ownership, node), 'that a replica keeps its records while the registry may list it');
     const { term } = ownership;
     const { effects } = this.#context;
     const attempt = this.#context.nextAttempt();
@@ -255,6 +255,6 @@ function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, 
 }
 
 /** True if the registry may list the node as a replica. */
-function isNeeded({ strict }: Ownership, node: string): boolean {
+function mayBeListed({ strict }: Ownership, node: string): boolean {
   return strict !== undefined && (!isListed(strict) || strict.entry.holders.includes(node));
 }

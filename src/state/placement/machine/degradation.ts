@@ -16,7 +16,7 @@ export interface Symptoms {
 }
 
 /** If all peers have been quiet for this long, they are probed. */
-export const askPeersMs = 1000;
+export const probePeersMs = 1000;
 /** A node that receives nothing from any peer for this long is partitioned. */
 const cutOffMs = 2000;
 /** A longer gap between two updates is a pause of this process, during which it could not receive anything. */
@@ -44,31 +44,31 @@ export class Degradation {
   #slowSyncs = 0;
   #updatedAt = Number.NEGATIVE_INFINITY;
   #runningSince = 0;
-  #faultAt = Number.NEGATIVE_INFINITY;
+  #unhealthyAt = Number.NEGATIVE_INFINITY;
   #relapses = 0;
 
   /** Called at least twice a second. */
   update(symptoms: Symptoms, now: MonotonicMs): void {
     if (now - this.#updatedAt > pauseMs) this.#runningSince = now;
-    const fault = this.#findFault(symptoms, now);
-    const wellMs = now - this.#faultAt;
+    const cause = this.#findCause(symptoms, now);
+    const healthyMs = now - this.#unhealthyAt;
     this.#updatedAt = now;
     this.#slowSyncs = symptoms.slowSyncs;
-    if (fault !== undefined) {
-      if (this.cause === undefined) this.#relapses = wellMs < 2 * recovery.backoffMaxMs ? this.#relapses + 1 : 0;
-      this.cause = fault;
-      this.#faultAt = now;
-    } else if (wellMs >= retryDelayMs(recovery, this.#relapses)) this.cause = undefined;
+    if (cause !== undefined) {
+      if (this.cause === undefined) this.#relapses = healthyMs < 2 * recovery.backoffMaxMs ? this.#relapses + 1 : 0;
+      this.cause = cause;
+      this.#unhealthyAt = now;
+    } else if (healthyMs >= retryDelayMs(recovery, this.#relapses)) this.cause = undefined;
   }
 
-  #findFault(
+  #findCause(
     { slowSyncs, syncMs, listPeerSyncsMs, silencesMs }: Symptoms,
     now: MonotonicMs,
   ): DegradationCause | undefined {
     // A single silent peer may itself be the problem. But a long partition ends the links, so `cut-off` lasts until
     // something is received from a peer.
-    const isTelling = silencesMs.length >= 2 || this.cause === 'cut-off';
-    if (isTelling && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
+    const isSignificant = silencesMs.length >= 2 || this.cause === 'cut-off';
+    if (isSignificant && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
     if (slowSyncs === this.#slowSyncs) return undefined;
     const peersMs = listPeerSyncsMs().toSorted((left, right) => left - right);
     return syncMs >= slowFactor * (peersMs[peersMs.length >> 1] ?? 0) ? 'slow-disk' : undefined;
@@ -94,12 +94,12 @@ export function chooseAvoided(
   degraded: readonly string[],
   places: readonly ((node: string) => string | undefined)[],
 ): readonly string[] {
-  const sound = replicas.filter((name) => !degraded.includes(name));
+  const healthy = replicas.filter((name) => !degraded.includes(name));
   const staysSpread = places.every((placeOf) => {
     const isSpread = (names: readonly string[]): boolean =>
       new Set(names.flatMap((name) => placeOf(name) ?? [])).size > 1;
-    return isSpread(sound) === isSpread(replicas);
+    return isSpread(healthy) === isSpread(replicas);
   });
-  const canDoWithout = 2 * sound.length > replicas.length && staysSpread;
+  const canDoWithout = 2 * healthy.length > replicas.length && staysSpread;
   return canDoWithout ? replicas.filter((name) => degraded.includes(name)) : [];
 }

@@ -2,7 +2,7 @@ import { invariant } from '../../../base/assert.js';
 import type { ForgetMessage, KeyChange, RecordsMessage } from './placement-messages.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
-import type { Following, Incoming, SlotState } from './slot-state.js';
+import type { Following, IncomingTransfer, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
 /**
@@ -40,7 +40,7 @@ export class Followings {
     if (index === 0) following.incoming = { attempt, records: new Map(), nextIndex: 0, number };
     const { incoming } = following;
     // A lost chunk or change is detected here. The owner restarts the transfer, because no `held` arrives.
-    if (incoming?.number !== number || !addPiece(this.#context, slot, incoming, message)) return;
+    if (incoming?.number !== number || !addChunk(this.#context, slot, incoming, message)) return;
     // Only the last chunk has a history. A history without a term is malformed, because no change could follow it.
     if (history?.newest === undefined || (keep && !history.equals(slot.contents.history))) return;
     this.#context.replace(
@@ -51,7 +51,7 @@ export class Followings {
     );
     following.incoming = undefined;
     following.isLive = true;
-    this.#sayHeld(slot, following);
+    this.#sendHeld(slot, following);
   }
 
   onChange(slot: SlotState, following: Following, from: number, changes: readonly KeyChange[]): void {
@@ -63,7 +63,7 @@ export class Followings {
         slot.contents.change(key, value, memory);
         effects.changed(slot, key);
       }
-      this.#sayHeld(slot, following);
+      this.#sendHeld(slot, following);
       return;
     }
     if (incoming?.number !== from - 1) return;
@@ -110,7 +110,7 @@ export class Followings {
     return ranking.has(self) && this.#context.isBackground(slot) ? limits.askBehindMs : limits.offerMs;
   }
 
-  #sayHeld(slot: SlotState, following: Following): void {
+  #sendHeld(slot: SlotState, following: Following): void {
     const { effects } = this.#context;
     invariant(following.isLive && slot.ownership === undefined, 'that only a complete follower acknowledges changes');
     const { attempt, owner } = following;
@@ -125,14 +125,19 @@ export class Followings {
  * Adds a chunk to those that arrived before. Returns false if it is out of order, or names an unchanged record that
  * this node does not have.
  */
-export function addPiece({ memory }: RoleContext, slot: SlotState, incoming: Incoming, piece: RecordsMessage): boolean {
-  if (incoming.attempt !== piece.attempt || incoming.nextIndex !== piece.index) return false;
-  for (const key of piece.unchanged) {
+export function addChunk(
+  { memory }: RoleContext,
+  slot: SlotState,
+  incoming: IncomingTransfer,
+  chunk: RecordsMessage,
+): boolean {
+  if (incoming.attempt !== chunk.attempt || incoming.nextIndex !== chunk.index) return false;
+  for (const key of chunk.unchanged) {
     const record = slot.contents.records.get(key);
     if (record === undefined) return false;
     incoming.records.set(key, record);
   }
-  for (const [key, { term, number, value }] of piece.records) {
+  for (const [key, { term, number, value }] of chunk.records) {
     incoming.records.set(key, memory.createRecord(key, term, number, value));
   }
   incoming.nextIndex += 1;

@@ -1,5 +1,5 @@
 import { invariant } from '../../../base/assert.js';
-import { hasAll, isListed } from './confirmations.js';
+import { isInSync, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Handover, Ownership, SlotState } from './slot-state.js';
 
@@ -20,7 +20,7 @@ interface HandoverQueue {
 export class Handovers {
   readonly #context: RoleContext;
   /** Slots with records have their own queue, so that they never wait behind the far more numerous empty ones. */
-  readonly #filled: HandoverQueue = { running: new Map(), ready: new Set() };
+  readonly #nonEmpty: HandoverQueue = { running: new Map(), ready: new Set() };
   readonly #empty: HandoverQueue = { running: new Map(), ready: new Set() };
 
   constructor(context: RoleContext) {
@@ -45,7 +45,7 @@ export class Handovers {
       return false;
     }
     if ((ranking.firstOf(slot.index) ?? self) === self) return true;
-    const queue = slot.contents.records.size > 0 ? this.#filled : this.#empty;
+    const queue = slot.contents.records.size > 0 ? this.#nonEmpty : this.#empty;
     if (this.#findTarget(slot, ownership) !== undefined) queue.ready.add(slot);
     this.#startReady(queue);
     return false;
@@ -53,21 +53,21 @@ export class Handovers {
 
   /** Begins the handover of a slot ahead of the queue, if the next owner is in sync. */
   expedite(slot: SlotState): void {
-    this.#start(slot, this.#filled);
+    this.#start(slot, this.#nonEmpty);
   }
 
   /**
    * Frees the slot's place for another handover. Called when the next owner sends `ask`, or the handover has failed.
    */
   ended(slot: SlotState): void {
-    if (this.#filled.running.delete(slot)) this.#startReady(this.#filled);
+    if (this.#nonEmpty.running.delete(slot)) this.#startReady(this.#nonEmpty);
     if (this.#empty.running.delete(slot)) this.#startReady(this.#empty);
   }
 
   /** Frees the places of slow handovers, so that a long call or a lost `take` does not delay the other slots. */
   tick(): void {
     const { now, limits } = this.#context;
-    for (const { running } of [this.#filled, this.#empty]) {
+    for (const { running } of [this.#nonEmpty, this.#empty]) {
       for (const [slot, startedAt] of running) if (now - startedAt > limits.askAgainMs) this.ended(slot);
     }
   }
@@ -103,11 +103,11 @@ export class Handovers {
     // Without a lease the target would not take the slot over, and no node would serve it meanwhile.
     if (target === undefined || (settings.lease && view.mayHaveNoLease(target.name, now))) return undefined;
     // Calls are held back from here on, and must not wait for a transfer.
-    return hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
+    return isInSync(ownership, followers.get(target.name)) ? target.name : undefined;
   }
 
   #begin(slot: SlotState, ownership: Ownership, to: string | undefined): void {
-    invariant(to === undefined || hasAll(ownership, ownership.followers.get(to)), 'a next owner that is in sync');
+    invariant(to === undefined || isInSync(ownership, ownership.followers.get(to)), 'a next owner that is in sync');
     ownership.handover = { to, startedAt: this.#context.now, isDrained: false };
     ownership.reconciledRevision = undefined;
     this.#context.effects.drain(slot.index);
@@ -122,7 +122,7 @@ export class Handovers {
       return;
     }
     const next = ownership.followers.get(to);
-    if (isLate || next === undefined || next.isSilent || !ranking.has(to)) this.#giveUp(slot, ownership);
+    if (isLate || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
     else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
   }
 
@@ -142,7 +142,7 @@ export class Handovers {
     effects.released(slot.index, handover?.isDrained === true ? 'handed-over' : 'lost');
   }
 
-  #giveUp(slot: SlotState, ownership: Ownership): void {
+  #abort(slot: SlotState, ownership: Ownership): void {
     const { effects, now, limits } = this.#context;
     ownership.handover = undefined;
     ownership.handoverAt = now + limits.backOffMs;

@@ -23,7 +23,7 @@ export class History {
     return this.entries.at(-1);
   }
 
-  /** True for the records of a corrupt data directory, see `damagedHistory`. */
+  /** True for the records of a corrupt data directory, see `corruptHistory`. */
   get isDamaged(): boolean {
     return this.newest?.term.counter === 0;
   }
@@ -71,8 +71,8 @@ export class History {
     const entries = this.entries.map(({ term, last }) => ({ term, last: Math.max(last, other.lastOf(term)) }));
     for (const entry of other.entries) if (!this.#has(entry.term)) entries.push(entry);
     entries.sort((left, right) => compareTerms(left.term, right.term));
-    const kept = entries.filter(({ last }, index) => last > 0 || index === entries.length - 1);
-    return new History(kept.slice(-historyTermsMax));
+    const retained = entries.filter(({ last }, index) => last > 0 || index === entries.length - 1);
+    return new History(retained.slice(-historyTermsMax));
   }
 
   #has(term: Term): boolean {
@@ -95,7 +95,7 @@ export const noHistory: History = new History();
  * The history of the records that are left in a corrupt data directory. It contains no change of any owner, so no
  * missing record counts as deleted. Its only change is in no other history, so the next owner collects the records.
  */
-export function damagedHistory({ name, epoch }: NodeId): History {
+export function corruptHistory({ name, epoch }: NodeId): History {
   return new History([{ term: { counter: 0, node: name, epoch }, last: 1 }]);
 }
 

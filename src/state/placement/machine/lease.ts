@@ -15,10 +15,10 @@ export class Lease {
   /** When the newest request that was granted was sent. The lease counts from then. */
   #heldFrom: number;
   #isAlone = false;
-  #giver: string | undefined;
+  #grantor: string | undefined;
   /** When each recent request was sent, by its number. */
-  readonly #questions = new Map<number, MonotonicMs>();
-  #next = 1;
+  readonly #requests = new Map<number, MonotonicMs>();
+  #nextRequestId = 1;
 
   constructor(now: MonotonicMs) {
     this.#heldFrom = now - leaseMs;
@@ -27,7 +27,7 @@ export class Lease {
   stateAt(now: MonotonicMs): 'valid' | 'doubtful' | 'stale' | 'over' {
     const ageMs = now - this.#heldFrom;
     if (ageMs < leaseMs || this.#isAlone) return 'valid';
-    if (ageMs < leaseMs + doubtMs) return 'doubtful';
+    if (ageMs < leaseMs + leaseGraceMs) return 'doubtful';
     return ageMs < overMs ? 'stale' : 'over';
   }
 
@@ -40,18 +40,21 @@ export class Lease {
     present: ReadonlyMap<string, number>,
     lateMs: number = leaseMs / 2,
   ): { readonly question: number; readonly nodes: readonly string[] } {
-    const question = this.#next;
-    this.#next += 1;
-    this.#questions.set(question, now);
-    for (const [old, sentAt] of this.#questions) if (now - sentAt > overMs) this.#questions.delete(old);
+    const requestId = this.#nextRequestId;
+    this.#nextRequestId += 1;
+    this.#requests.set(requestId, now);
+    for (const [old, sentAt] of this.#requests) if (now - sentAt > overMs) this.#requests.delete(old);
     const isLate = now - this.#heldFrom > lateMs;
-    const giver = this.#giver;
-    return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
+    const grantor = this.#grantor;
+    return {
+      question: requestId,
+      nodes: grantor !== undefined && !isLate && present.has(grantor) ? [grantor] : [...present.keys()],
+    };
   }
 
   /** When a request was sent; `undefined` if that is too long ago. */
-  sentAtOf(question: number): MonotonicMs | undefined {
-    return this.#questions.get(question);
+  sentAtOf(requestId: number): MonotonicMs | undefined {
+    return this.#requests.get(requestId);
   }
 
   /**
@@ -63,10 +66,10 @@ export class Lease {
   }
 
   /** Renews the lease from the time when the granted request was sent. */
-  granted(question: number, giver: string): void {
-    const sentAt = this.#questions.get(question);
+  granted(requestId: number, grantor: string): void {
+    const sentAt = this.#requests.get(requestId);
     if (sentAt === undefined) return;
-    this.#giver = giver;
+    this.#grantor = grantor;
     if (sentAt > this.#heldFrom) this.#heldFrom = sentAt;
   }
 
@@ -85,8 +88,8 @@ export class Lease {
 /** How long a lease lasts. */
 export const leaseMs = 500;
 /** For this long after a lease has expired, any node can renew it. */
-export const doubtMs = 1000;
+export const leaseGraceMs = 1000;
 /** The age at which a lease is over even without a response. */
 const overMs = 10_000;
 /** Interval between lease requests. */
-export const leaseAskMs = 200;
+export const leaseRequestMs = 200;

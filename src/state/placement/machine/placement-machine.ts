@@ -4,7 +4,7 @@ import { RateLimit } from '../../../base/time/rate-limit.js';
 import { ClusterView } from './cluster-view.js';
 import { noHistory } from './history.js';
 import { ReplicaLeases } from './replica-leases.js';
-import { Lease, leaseAskMs } from './lease.js';
+import { Lease, leaseRequestMs } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
 import { placementLimits, toSlowLimits } from './placement-limits.js';
 import type { NodeMessage, SlotMessage } from './placement-messages.js';
@@ -26,14 +26,14 @@ export interface PlacementEffects {
  * slot messages and ticks to each role's `RoleMachine`. It reads no clock and does no I/O.
  *
  * Its own job is leases. It grants them to the nodes that it sees (`ClusterView`), and requests its own every
- * `leaseAskMs`. One request serves two purposes: any node's grant renews the node's `Lease` for the roles that are not
+ * `leaseRequestMs`. One request serves two purposes: any node's grant renews the node's `Lease` for the roles that are not
  * strict, and each node's grant renews its entry in `ReplicaLeases` for the strict ones. When all roles are idle,
  * `rest` lets the driver tick less often.
  *
  * Invariants:
  * - A lease that is over is noticed before a slot message or a new grant is handled, so the roles release their slots
  *   first.
- * - A node that sends `ask` gets this node's view before the response, and again if the view changes soon afterwards.
+ * - A node that sends `request` gets this node's view before the response, and again if the view changes soon afterwards.
  */
 export class PlacementMachine {
   readonly view: ClusterView;
@@ -43,13 +43,13 @@ export class PlacementMachine {
   readonly #effects: PlacementEffects;
   /** Rate limit for the record transfers of all roles, so that calls and events keep their speed while slots move. */
   readonly #budget: RateLimit;
-  /** Nodes that recently sent `ask`, with the time. They are notified when this node's view changes. */
-  readonly #askers = new Map<string, MonotonicMs>();
-  #leaseAskedAt = 0;
+  /** Nodes that recently sent `request`, with the time. They are notified when this node's view changes. */
+  readonly #requesters = new Map<string, MonotonicMs>();
+  #leaseRequestedAt = 0;
   /** Nodes that have not responded to the last lease request yet. */
-  readonly #unanswered = new Set<string>();
+  readonly #awaitedGrants = new Set<string>();
   /** The planned interval from the last lease request to the next one. It is longer while the node is idle. */
-  #askPauseMs = leaseAskMs;
+  #requestIntervalMs = leaseRequestMs;
 
   constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
     this.view = new ClusterView(self, now);
@@ -84,15 +84,15 @@ export class PlacementMachine {
     this.#checkLease(now);
     this.view.setPresent(nodes, now);
     if (nodes.size > 0) this.lease.setAlone(false, now);
-    for (const [node, askedAt] of this.#askers) {
-      if (now - askedAt > askerMs) this.#askers.delete(node);
-      else this.#tellView(node);
+    for (const [node, requestedAt] of this.#requesters) {
+      if (now - requestedAt > requesterMs) this.#requesters.delete(node);
+      else this.#sendView(node);
     }
   }
 
   /** A node has left, failed, or restarted with a new epoch. */
   nodeGone(node: string, now: MonotonicMs): void {
-    this.#askers.delete(node);
+    this.#requesters.delete(node);
     this.#replicaLeases.remove(node);
     for (const role of this.roles.values()) role.nodeGone(node, now);
   }
@@ -109,7 +109,7 @@ export class PlacementMachine {
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
     // Allow half a tick for timer jitter, so that the request does not slip to the next tick.
-    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs - tickMs / 2) this.#askLeases(now);
+    if (this.roles.size > 0 && now - this.#leaseRequestedAt >= leaseRequestMs - tickMs / 2) this.#requestLeases(now);
     for (const role of this.roles.values()) {
       role.context.throttle.beginTick(now);
       role.tick(now);
@@ -125,10 +125,10 @@ export class PlacementMachine {
     let pauseMs = restMs;
     for (const { isIdle, context } of this.roles.values()) {
       if (!isIdle) return undefined;
-      if (context.settings.lease && this.view.present.size > 0) pauseMs = leaseAskMs;
+      if (context.settings.lease && this.view.present.size > 0) pauseMs = leaseRequestMs;
     }
-    if (this.roles.size > 0 && now - this.#leaseAskedAt >= tickMs / 2) this.#askLeases(now);
-    this.#askPauseMs = pauseMs;
+    if (this.roles.size > 0 && now - this.#leaseRequestedAt >= tickMs / 2) this.#requestLeases(now);
+    this.#requestIntervalMs = pauseMs;
     return pauseMs;
   }
 
@@ -152,7 +152,7 @@ export class PlacementMachine {
         this.#checkLease(now);
         this.lease.granted(message.question, from);
         this.#replicaGranted(from, message, now);
-        this.#unanswered.delete(from);
+        this.#awaitedGrants.delete(from);
         if (now - (this.lease.sentAtOf(message.question) ?? 0) > tickMs) this.#effects.woken?.();
         return;
       case 'members':
@@ -162,51 +162,60 @@ export class PlacementMachine {
 
   receiveSlot(from: string, role: string, message: SlotMessage, now: MonotonicMs): void {
     this.#checkLease(now);
-    // Send the view once for all `ask` messages of an item, and again for each item, because an earlier one may have
+    // Send the view once for all `request` messages of an item, and again for each item, because an earlier one may have
     // been lost.
-    if (message.kind === 'ask' && this.#askers.get(from) !== now) {
-      this.#askers.set(from, now);
-      this.#tellView(from);
+    if (message.kind === 'ask' && this.#requesters.get(from) !== now) {
+      this.#requesters.set(from, now);
+      this.#sendView(from);
     }
     const machine = this.roles.get(role);
     if (machine !== undefined) machine.receive(from, message, now);
-    else if (message.kind === 'ask') this.#answerWithoutRole(from, role, message, now);
+    else if (message.kind === 'ask') this.#respondWithoutRole(from, role, message, now);
   }
 
   /**
-   * Responds to `ask` for a role that this node has not joined. It has no records of it, but may still have granted the
+   * Responds to `request` for a role that this node has not joined. It has no records of it, but may still have granted the
    * old owner's lease.
    */
-  #answerWithoutRole(from: string, role: string, ask: SlotMessage & { readonly kind: 'ask' }, now: MonotonicMs): void {
-    const { slot, term } = ask;
-    const answer: SlotMessage = this.view.hasOpenLease(now)
+  #respondWithoutRole(
+    from: string,
+    role: string,
+    request: SlotMessage & { readonly kind: 'ask' },
+    now: MonotonicMs,
+  ): void {
+    const { slot, term } = request;
+    const response: SlotMessage = this.view.hasOpenLease(now)
       ? { kind: 'wait', slot, term }
       : { kind: 'promise', slot, term, history: noHistory };
-    this.#effects.sendSlot(from, role, answer);
+    this.#effects.sendSlot(from, role, response);
   }
 
   /**
    * Sends the next lease request. Strict roles need a lease from each of their nodes, and other roles one from any
    * node.
    */
-  #askLeases(now: MonotonicMs): void {
+  #requestLeases(now: MonotonicMs): void {
     const { present } = this.view;
-    const pauseMs = Math.min(this.#askPauseMs, now - this.#leaseAskedAt);
-    const skipped = Math.max(0, pauseMs / leaseAskMs - 1);
-    const isAnswered = this.#unanswered.size === 0;
-    const { question, nodes } = this.lease.request(now, present, isAnswered && skipped > 0 ? 2 * restMs : undefined);
+    const pauseMs = Math.min(this.#requestIntervalMs, now - this.#leaseRequestedAt);
+    const skipped = Math.max(0, pauseMs / leaseRequestMs - 1);
+    const haveAllResponded = this.#awaitedGrants.size === 0;
+    const { question, nodes } = this.lease.request(
+      now,
+      present,
+      haveAllResponded && skipped > 0 ? 2 * restMs : undefined,
+    );
     const strictRoles = this.#strictRoles;
-    if (!isAnswered) this.#effects.woken?.();
-    this.#unanswered.clear();
-    this.#leaseAskedAt = now;
-    this.#askPauseMs = leaseAskMs;
+    if (!haveAllResponded) this.#effects.woken?.();
+    this.#awaitedGrants.clear();
+    this.#leaseRequestedAt = now;
+    this.#requestIntervalMs = leaseRequestMs;
     this.#adaptLimits();
     for (const node of present.keys()) {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
       else if (this.#replicaLeases.requested(node, question, skipped)) for (const role of strictRoles) role.review(now);
       if (!isReplica && !nodes.includes(node)) continue;
-      this.#unanswered.add(node);
+      this.#awaitedGrants.add(node);
       this.#effects.sendNode(node, { kind: 'lease', question });
     }
   }
@@ -240,7 +249,7 @@ export class PlacementMachine {
     for (const role of this.roles.values()) role.leaseOver(now);
   }
 
-  #tellView(node: string): void {
+  #sendView(node: string): void {
     this.#effects.sendNode(node, { kind: 'members', names: [...this.view.present.keys()] });
   }
 }
@@ -263,7 +272,7 @@ export const tickMs = 100;
 const restMs = 500;
 
 /**
- * How long a node that sent `ask` is notified of view changes. A new owner starts within this time, or sends `ask`
+ * How long a node that sent `request` is notified of view changes. A new owner starts within this time, or sends `request`
  * again.
  */
-const askerMs = 10_000;
+const requesterMs = 10_000;

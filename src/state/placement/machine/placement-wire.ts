@@ -118,22 +118,22 @@ export function readItem(reader: ByteReader, receiver: ItemReceiver): boolean {
     const tag = reader.u8();
     if (tag === roleTag) {
       role = reader.text(roleNameBytesMax);
-      if (!isWhole(reader)) return false;
+      if (!isReaderOk(reader)) return false;
     } else if (tag <= nodeTags.members) {
       const message = readNodeMessage(reader, tag);
-      if (message === undefined || !isWhole(reader)) return false;
+      if (message === undefined || !isReaderOk(reader)) return false;
       receiver.node(message);
     } else {
       const message = readSlotMessage(reader, tag);
-      if (message === undefined || role === undefined || !isWhole(reader)) return false;
+      if (message === undefined || role === undefined || !isReaderOk(reader)) return false;
       receiver.slot(role, message);
     }
   }
-  return isWhole(reader);
+  return isReaderOk(reader);
 }
 
 /** False after a read error, which `remaining` does not show. */
-function isWhole(reader: ByteReader): boolean {
+function isReaderOk(reader: ByteReader): boolean {
   return reader.ok;
 }
 
@@ -201,11 +201,11 @@ function readSlotMessage(reader: ByteReader, tag: number): SlotMessage | undefin
     case slotTags.forget:
       return { kind: 'forget', slot, term: readTerm(reader), attempt: reader.varint(), history: readHistory(reader) };
     default:
-      return readCopyMessage(reader, { tag, slot, attempt: reader.varint() });
+      return readReplicationMessage(reader, { tag, slot, attempt: reader.varint() });
   }
 }
 
-function readCopyMessage(
+function readReplicationMessage(
   reader: ByteReader,
   { tag, slot, attempt }: { readonly tag: number; readonly slot: number; readonly attempt: number },
 ): SlotMessage | undefined {

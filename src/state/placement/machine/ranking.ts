@@ -30,7 +30,10 @@ export class Ranking {
    * derived from it.
    */
   readonly #sharedOrders = new Map<string, readonly Candidate[]>();
-  readonly #copies = new Map<readonly Candidate[], { readonly owner: string; readonly nodes: readonly Candidate[] }>();
+  readonly #followers = new Map<
+    readonly Candidate[],
+    { readonly owner: string; readonly nodes: readonly Candidate[] }
+  >();
 
   constructor(candidates: readonly Candidate[]) {
     // Sort by name, which breaks ties between equal scores.
@@ -128,7 +131,7 @@ export class Ranking {
    */
   followersOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
-    const known = this.#copies.get(order);
+    const known = this.#followers.get(order);
     if (known?.owner === owner) return known.nodes;
     const { host, zone } = this.#find(owner) ?? {};
     const hosts = new Set<string>();
@@ -141,7 +144,7 @@ export class Ranking {
     }
     // Use `concat`, because `flat` is much slower.
     const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2]);
-    this.#copies.set(order, { owner, nodes });
+    this.#followers.set(order, { owner, nodes });
     return nodes;
   }
 

@@ -24,7 +24,7 @@ export const standings = ['unknown', 'majority', 'minority', 'alone'] as const;
  * True for a node that began alone, when it meets nodes that were a cluster. Its records never count as the earlier
  * records of that cluster.
  */
-export function isStranger(standing: Standing, all: readonly Standing[]): boolean {
+export function isLoneStarter(standing: Standing, all: readonly Standing[]): boolean {
   return standing === 'alone' && (all.includes('majority') || all.includes('minority'));
 }
 
@@ -45,8 +45,8 @@ export class RecordUnion {
     const joined = new Map<string, readonly PackedRecord[]>();
     for (const [key, known] of this.#records) {
       const other = records.get(key);
-      const kept = known.filter((record) => isSame(record, other) || !history.contains(record));
-      if (kept.length > 0) joined.set(key, kept);
+      const surviving = known.filter((record) => isSame(record, other) || !history.contains(record));
+      if (surviving.length > 0) joined.set(key, surviving);
     }
     for (const [key, record] of records) {
       const known = this.#records.get(key) ?? [];
@@ -62,7 +62,7 @@ export class RecordUnion {
     const records = new Map<string, PackedRecord>();
     const conflicts = new Map<string, readonly PackedRecord[]>();
     for (const [key, all] of this.#records) {
-      const versions = all.length === 1 ? all : all.filter((record) => !all.some((other) => replaces(other, record)));
+      const versions = all.length === 1 ? all : all.filter((record) => !all.some((other) => supersedes(other, record)));
       if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
       else conflicts.set(key, versions);
     }
@@ -80,7 +80,7 @@ export class RecordUnion {
     const all = this.#sides.map(({ standing }) => standing);
     const ranked = versions.map((record) => {
       const { history, standing = 'unknown' } = this.#sides.find((side) => side.history.contains(record)) ?? {};
-      const since = isStranger(standing, all) ? Number.MAX_SAFE_INTEGER : partialSince(history, record.term);
+      const since = isLoneStarter(standing, all) ? Number.MAX_SAFE_INTEGER : partialSince(history, record.term);
       return { record, since, outvoted: Number(standing === 'minority' && all.includes('majority')) };
     });
     ranked.sort(
@@ -97,7 +97,7 @@ export class RecordUnion {
 }
 
 /** True if one version supersedes another of the same term. The history of a corrupt side does not show this. */
-function replaces(later: Version, earlier: Version): boolean {
+function supersedes(later: Version, earlier: Version): boolean {
   return later.number > earlier.number && compareTerms(later.term, earlier.term) === 0;
 }
 

@@ -70,10 +70,10 @@ export class ReplicaLeases {
    * Records a request to a node. Returns true if its lease lapses now. `skipped` requests count too, so that an idle
    * node notices that just as early.
    */
-  requested(node: string, question: number, skipped = 0): boolean {
+  requested(node: string, requestId: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
     const lease = this.#leases.get(node) ?? {
-      question,
+      question: requestId,
       heldFrom: never,
       trustedAt: never,
       skipped: 0,
@@ -82,7 +82,8 @@ export class ReplicaLeases {
     };
     this.#leases.set(node, lease);
     lease.skipped += skipped;
-    if (lease.isLapsed || question - lease.question + lease.skipped <= questionsMax * this.#slowdown) return false;
+    if (lease.isLapsed || requestId - lease.question + lease.skipped <= missedRequestsMax * this.#slowdown)
+      return false;
     lease.isLapsed = true;
     return true;
   }
@@ -118,7 +119,7 @@ export class ReplicaLeases {
 /** How long the lease of a replica lasts. Nodes of all releases MUST agree on it. */
 export const replicaLeaseMs = 1500;
 /** The number of requests without a grant after which a lease lapses. */
-const questionsMax = 7;
+const missedRequestsMax = 7;
 /** The default limits suit round trips up to this time. */
 const quickMs = 150;
 const slowdownMax = 10;

@@ -1,5 +1,5 @@
 import { invariant } from '../../../base/assert.js';
-import { hasAll, isApart, isComing, isListed } from './confirmations.js';
+import { isInSync, isApart, isResponsive, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
 import type { SlotClaim } from './strict-ledger.js';
@@ -18,25 +18,25 @@ export function listReplicas(
   const { strict, term } = ownership;
   if (strict === undefined) return true;
   if (strict.proposed !== undefined || ownership.stored < 0) return false;
-  const copies = chooseCopies(context, ownership);
-  if (copies === undefined) return false;
+  const inSync = chooseFollowers(context, ownership);
+  if (inSync === undefined) return false;
   const { entry } = strict;
-  if (copies.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
-  if (copies.length > 0 && isSame(strict, copies)) return true;
-  const replicas = [context.self, ...copies.map(({ node }) => node)];
+  if (inSync.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
+  if (inSync.length > 0 && isSame(strict, inSync)) return true;
+  const replicas = [context.self, ...inSync.map(({ node }) => node)];
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
   // Without a follower the old list stays. Reads then rely on the session alone, and the next owner waits for it to
   // end.
   const claim: SlotClaim =
-    copies.length === 0
+    inSync.length === 0
       ? { ...entry, isLeased: false }
       : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
   // Any listed replica can take over, even if the registry's response is lost.
   invariant(
-    copies.every((one) => hasAll(ownership, one)),
+    inSync.every((one) => isInSync(ownership, one)),
     'that a listed replica has every confirmed change',
   );
-  propose(context, slot, { ownership, strict, claim, copies }, written);
+  propose(context, slot, { ownership, strict, claim, copies: inSync }, written);
   return false;
 }
 
@@ -84,16 +84,16 @@ function propose(
 }
 
 /** The followers to list; `undefined` if the list should wait for one that is about to be in sync. */
-function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
+function chooseFollowers(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, settings, degradedFollower } = context;
-  const answering = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
-  const copies = answering.filter((one) => hasAll(ownership, one) && replicaLeases.isValid(one.node, now));
-  const sound = copies.filter(({ node }) => node !== degradedFollower);
-  if (degradedFollower !== undefined && sound.some(({ node }) => isApart(context, node))) return sound;
-  const isSafe = copies.some(({ node }) => isApart(context, node));
-  if (isSafe && copies.length >= settings.copies - 1) return copies;
-  if (answering.some((one) => !copies.includes(one) && isComing(one))) return undefined;
-  return isSafe ? copies : [];
+  const responding = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
+  const inSync = responding.filter((one) => isInSync(ownership, one) && replicaLeases.isValid(one.node, now));
+  const healthy = inSync.filter(({ node }) => node !== degradedFollower);
+  if (degradedFollower !== undefined && healthy.some(({ node }) => isApart(context, node))) return healthy;
+  const isSafe = inSync.some(({ node }) => isApart(context, node));
+  if (isSafe && inSync.length >= settings.copies - 1) return inSync;
+  if (responding.some((one) => !inSync.includes(one) && isResponsive(one))) return undefined;
+  return isSafe ? inSync : [];
 }
 
 /**
@@ -105,9 +105,9 @@ function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: 
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));
 }
 
-function isSame(strict: StrictOwnership, copies: readonly Follower[]): boolean {
+function isSame(strict: StrictOwnership, inSync: readonly Follower[]): boolean {
   const { entry, listed } = strict;
   return (
-    isListed(strict) && entry.isLeased && copies.length === listed.length && copies.every((one) => listed.includes(one))
+    isListed(strict) && entry.isLeased && inSync.length === listed.length && inSync.every((one) => listed.includes(one))
   );
 }

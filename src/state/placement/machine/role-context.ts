@@ -11,7 +11,7 @@ import type { SlotMessage } from './placement-messages.js';
 import type { Ranking } from './ranking.js';
 import { RecordMemory } from './record-memory.js';
 import type { MergeRecords, Standing } from './record-union.js';
-import { answerMsMax, type OtherNodes, SessionGap } from './session-gap.js';
+import { responseAgeMsMax, type OtherNodes, SessionGap } from './session-gap.js';
 import type { SlotContents } from './slot-contents.js';
 import { SlotThrottle, unthrottledSlotsMax } from './slot-throttle.js';
 import { type Follower, type Ownership, SlotState } from './slot-state.js';
@@ -165,10 +165,10 @@ export class RoleContext {
    */
   get otherNodes(): OtherNodes {
     const { peers, ranking, replicaLeases, now } = this;
-    const sinceAt = after(now, -answerMsMax);
-    const answering = [...peers.keys()].filter((node) => ranking.has(node) && !replicaLeases.isBehind(node, sinceAt));
-    if (answering.length === 0 || this.standing === 'minority') return 'away';
-    return answering.every((node) => ranking.isNew(node)) ? 'same' : 'serving';
+    const sinceAt = after(now, -responseAgeMsMax);
+    const responding = [...peers.keys()].filter((node) => ranking.has(node) && !replicaLeases.isBehind(node, sinceAt));
+    if (responding.length === 0 || this.standing === 'minority') return 'away';
+    return responding.every((node) => ranking.isNew(node)) ? 'same' : 'serving';
   }
 
   /** True if this node may have been replaced without knowing it. */
@@ -238,9 +238,9 @@ export class RoleContext {
     return this.#attempts;
   }
 
-  #hasLeases({ followers }: Ownership, copies: readonly Follower[], now: MonotonicMs): boolean {
-    for (const copy of copies) {
-      if (followers.get(copy.node) !== copy || !this.replicaLeases.isValid(copy.node, now)) return false;
+  #hasLeases({ followers }: Ownership, replicas: readonly Follower[], now: MonotonicMs): boolean {
+    for (const replica of replicas) {
+      if (followers.get(replica.node) !== replica || !this.replicaLeases.isValid(replica.node, now)) return false;
     }
     return true;
   }

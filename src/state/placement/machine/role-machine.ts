@@ -3,7 +3,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import type { RateLimit } from '../../../base/time/rate-limit.js';
 import { BackgroundMoves } from './background-moves.js';
 import { confirmChanges, isComplete } from './confirmations.js';
-import { Copies } from './copies.js';
+import { Replicator } from './copies.js';
 import { Followings } from './following.js';
 import { Handovers } from './handovers.js';
 import { noHistory } from './history.js';
@@ -13,7 +13,7 @@ import { type Candidate, Ranking } from './ranking.js';
 import type { RoleContext } from './role-context.js';
 import type { Ownership, SlotState, WaitingChange } from './slot-state.js';
 import { StepBudget } from './step-budget.js';
-import { TakeoverTurns } from './takeover-turns.js';
+import { TakeoverScheduler } from './takeover-turns.js';
 import { Takeovers } from './takeovers.js';
 import { compareTerms, type Term } from './term.js';
 import { Transfers } from './transfers.js';
@@ -23,8 +23,8 @@ import { Transfers } from './transfers.js';
  * reads no clock and does no I/O. The driver (`HostedRole`, through `PlacementMachine`) passes in ticks, messages,
  * writes and changes of the nodes.
  *
- * Each slot is idle, being taken over (`Takeovers`), owned (`Copies`, `Handovers`) or followed (`Followings`); see
- * `SlotState`. This class dispatches the inputs to those parts, and reconciles each slot: `#care` does the next step
+ * Each slot is idle, being taken over (`Takeovers`), owned (`Replicator`, `Handovers`) or followed (`Followings`); see
+ * `SlotState`. This class dispatches the inputs to those parts, and reconciles each slot: `#reconcile` does the next step
  * that the slot needs, and leaves it due until it needs nothing more. A tick visits only the due slots, unless an input
  * affects the whole role or the periodic full scan is due. Bulk work after a change of the nodes is throttled, so that
  * calls do not wait behind it.
@@ -37,10 +37,10 @@ export class RoleMachine {
   readonly context: RoleContext;
   readonly #takeovers: Takeovers;
   readonly #transfers: Transfers;
-  readonly #copies: Copies;
+  readonly #replicator: Replicator;
   readonly #followings: Followings;
   readonly #handovers: Handovers;
-  readonly #turns: TakeoverTurns;
+  readonly #takeoverScheduler: TakeoverScheduler;
   readonly #moves: BackgroundMoves;
   readonly #step = new StepBudget(() => this.context.effects.paused());
   /**
@@ -58,16 +58,16 @@ export class RoleMachine {
   constructor(context: RoleContext, budget: RateLimit) {
     this.context = context;
     this.#takeovers = new Takeovers(context, (slot, ownership) => {
-      this.#copies.begin(slot, ownership);
+      this.#replicator.begin(slot, ownership);
       context.effects.loaded(slot.index);
-      this.#care(slot);
+      this.#reconcile(slot);
     });
     this.#transfers = new Transfers(context, budget, this.#step);
-    this.#copies = new Copies(context, this.#transfers);
+    this.#replicator = new Replicator(context, this.#transfers);
     this.#followings = new Followings(context);
     this.#handovers = new Handovers(context);
-    this.#turns = new TakeoverTurns(context, this.#step, (slot) => this.#care(slot));
-    this.#moves = new BackgroundMoves(context, (slot) => this.#care(slot));
+    this.#takeoverScheduler = new TakeoverScheduler(context, this.#step, (slot) => this.#reconcile(slot));
+    this.#moves = new BackgroundMoves(context, (slot) => this.#reconcile(slot));
   }
 
   /** True if the last tick left nothing to do. */
@@ -119,7 +119,7 @@ export class RoleMachine {
   }
 
   /** Called ten times a second, unless the role is idle. It visits only the slots that had an input, or may be due. */
-  tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
+  tick(now: MonotonicMs, startsMax: number = this.context.limits.startsMax): void {
     const { context } = this;
     context.now = now;
     if (context.ledger === undefined || context.ledger.session !== undefined) context.sessionGap.end();
@@ -127,15 +127,15 @@ export class RoleMachine {
     this.#step.beginStep();
     this.#transfers.tick();
     this.#handovers.tick();
-    this.#turns.tick();
+    this.#takeoverScheduler.tick();
     const slots = this.#takeDue();
     const urgent = this.#queueBackground(slots);
     // After a node has joined, thousands of slots need new followers. Calls would be delayed if all of them started in
     // one tick. A leaving node has no time to spread them out.
-    if (context.ranking.has(context.self)) this.#careInTurns(urgent, copiesMax);
-    else this.#careFilledFirst(urgent);
+    if (context.ranking.has(context.self)) this.#reconcileThrottled(urgent, startsMax);
+    else this.#reconcileNonEmptyFirst(urgent);
     this.#moves.tick();
-    this.#turns.proceed();
+    this.#takeoverScheduler.proceed();
     if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
@@ -146,14 +146,14 @@ export class RoleMachine {
   proceed(now: MonotonicMs): void {
     this.context.stayAwake(now);
     this.#step.beginStep();
-    this.#turns.proceed();
+    this.#takeoverScheduler.proceed();
     this.#transfers.tick();
   }
 
   /** Exempts a slot from throttling, because a call is waiting for it. */
   prioritize(slot: SlotState): void {
     this.context.throttle.prioritize(slot.index);
-    this.#lookAgain(slot);
+    this.#markDue(slot);
   }
 
   /**
@@ -165,7 +165,7 @@ export class RoleMachine {
     const slot = context.slots[index];
     if (slot === undefined || context.isClosing) return;
     context.stayAwake(now);
-    this.#lookAgain(slot);
+    this.#markDue(slot);
     this.#handovers.expedite(slot);
   }
 
@@ -220,7 +220,7 @@ export class RoleMachine {
     this.#transfers.reset(node);
     for (const slot of this.context.slots) {
       const { ownership } = slot;
-      if (ownership?.followers.has(node) === true) this.#copies.follow(slot, ownership, node);
+      if (ownership?.followers.has(node) === true) this.#replicator.follow(slot, ownership, node);
       if (slot.following?.owner === node) slot.offerAt = 0;
       if (this.context.isBackground(slot)) slot.takeover?.askedAt.delete(node);
     }
@@ -250,15 +250,15 @@ export class RoleMachine {
       return;
     }
     effects.woken?.();
-    this.#lookAgain(slot);
+    this.#markDue(slot);
     for (const { key, value } of changes) {
       slot.contents.change(key, value, memory);
       effects.changed(slot, key);
     }
     const { ownership } = slot;
-    this.#copies.change(slot, ownership, changes, done);
+    this.#replicator.change(slot, ownership, changes, done);
     if (ownership.followers.size === 0 && ownership.reconciledRevision !== this.context.revision) {
-      this.#copies.reconcile(slot, ownership);
+      this.#replicator.reconcile(slot, ownership);
     }
   }
 
@@ -267,7 +267,7 @@ export class RoleMachine {
     const slot = this.context.slots[index];
     if (slot?.ownership === undefined) done(undefined);
     else if (this.isConfirmed(index)) return true;
-    else this.#copies.wait(slot, slot.ownership, done);
+    else this.#replicator.wait(slot, slot.ownership, done);
     return false;
   }
 
@@ -285,30 +285,30 @@ export class RoleMachine {
     const slot = this.context.slots[index];
     if (slot?.ownership?.handover === undefined) return;
     slot.ownership.handover.isDrained = true;
-    this.#care(slot);
+    this.#reconcile(slot);
   }
 
   receive(from: string, message: SlotMessage, now: MonotonicMs): void {
     const slot = this.context.slots[message.slot];
     if (slot === undefined) return;
     this.context.now = now;
-    this.#lookAgain(slot);
+    this.#markDue(slot);
     const { following, ownership } = slot;
     if (message.kind === 'change') {
       if (following?.owner !== from || following.attempt !== message.attempt) return;
       this.#followings.onChange(slot, following, message.from, message.changes);
     } else if (message.kind === 'held') {
       if (ownership === undefined) return;
-      this.#copies.onHeld(slot, ownership, from, message);
-      if (ownership.reconciledRevision !== this.context.revision) this.#care(slot);
+      this.#replicator.onHeld(slot, ownership, from, message);
+      if (ownership.reconciledRevision !== this.context.revision) this.#reconcile(slot);
     } else if (message.kind === 'holding') {
       // Followers send `holding` periodically, which must not keep an idle node awake.
-      if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
+      if (ownership === undefined || this.#replicator.onHolding(slot, ownership, from, message)) return;
       this.#handovers.renew(slot, ownership);
     } else {
       this.context.stayAwake(now);
       this.#receiveRare(slot, from, message);
-      this.#turns.received(slot);
+      this.#takeoverScheduler.received(slot);
     }
     this.#moves.received(slot);
   }
@@ -367,7 +367,7 @@ export class RoleMachine {
   /** Returns the slots that this tick must visit: the due ones, or all of them. */
   #takeDue(): readonly SlotState[] {
     const { slots, directory, ledger, limits, now, idleUntil } = this.context;
-    for (const index of directory.changedSince(this.#directoryRevision)) this.#lookAgain(must(slots[index], 'a slot'));
+    for (const index of directory.changedSince(this.#directoryRevision)) this.#markDue(must(slots[index], 'a slot'));
     this.#directoryRevision = directory.revision;
     const due = this.#due;
     this.#due = [];
@@ -378,15 +378,15 @@ export class RoleMachine {
     return slots;
   }
 
-  #lookAgain(slot: SlotState): void {
+  #markDue(slot: SlotState): void {
     if (!slot.isDue) this.#due.push(slot);
     slot.isDue = true;
   }
 
   /** Reconciles a slot: does the step that it needs now. It stays due until it needs nothing more. */
-  #care(slot: SlotState): void {
-    const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
-    if (!(slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet)) this.#lookAgain(slot);
+  #reconcile(slot: SlotState): void {
+    const isQuiet = slot.ownership !== undefined && this.#reconcileOwned(slot, slot.ownership);
+    if (!(slot.ownership === undefined ? this.#reconcileUnowned(slot) : isQuiet)) this.#markDue(slot);
   }
 
   /** Queues the background slots whose work can wait, and returns the others. */
@@ -401,27 +401,27 @@ export class RoleMachine {
     return urgent;
   }
 
-  #careInTurns(slots: readonly SlotState[], startsMax: number): void {
+  #reconcileThrottled(slots: readonly SlotState[], startsMax: number): void {
     const { context } = this;
     let starts = 0;
     for (const slot of slots) {
       const mayWait = this.#mayStartLater(slot);
       const isThrottled = mayWait && context.isThrottled(slot.index);
-      if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#lookAgain(slot);
-      else this.#care(slot);
+      if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#markDue(slot);
+      else this.#reconcile(slot);
       if (!mayWait || slot.ownership?.reconciledRevision !== undefined) continue;
       if (isThrottled) context.throttle.started();
       else starts += 1;
     }
   }
 
-  #careFilledFirst(slots: readonly SlotState[]): void {
+  #reconcileNonEmptyFirst(slots: readonly SlotState[]): void {
     const empty: SlotState[] = [];
     for (const slot of slots) {
       if (slot.contents.records.size === 0) empty.push(slot);
-      else this.#care(slot);
+      else this.#reconcile(slot);
     }
-    for (const slot of empty) this.#care(slot);
+    for (const slot of empty) this.#reconcile(slot);
   }
 
   /** True for an owned slot that was reconciled until the nodes changed, and has no pending change. */
@@ -435,7 +435,7 @@ export class RoleMachine {
   }
 
   /** Reconciles an owned slot. Returns true if it needs no further visit. */
-  #careOwned(slot: SlotState, ownership: Ownership): boolean {
+  #reconcileOwned(slot: SlotState, ownership: Ownership): boolean {
     const { context } = this;
     if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.isPartialExpired(slot)) {
       this.#handovers.renew(slot, ownership);
@@ -451,11 +451,11 @@ export class RoleMachine {
     const isOnTime = isConfirmed || (ownership.followers.size > 0 && waitedMs < context.limits.silentMs);
     if (ownership.reconciledRevision === context.revision && isOnTime) return isConfirmed;
     this.#failOverdue(ownership);
-    const areCopied = this.#copies.reconcile(slot, ownership);
-    const areListed = listReplicas(context, slot, ownership, (isDone) => this.#listed(slot, ownership, isDone));
-    const isInOrder =
-      this.#handovers.reconcile(slot, ownership) && areCopied && areListed && isComplete(context, ownership);
-    ownership.reconciledRevision = isInOrder ? context.revision : undefined;
+    const areReplicated = this.#replicator.reconcile(slot, ownership);
+    const areListed = listReplicas(context, slot, ownership, (isDone) => this.#onListed(slot, ownership, isDone));
+    const isReconciled =
+      this.#handovers.reconcile(slot, ownership) && areReplicated && areListed && isComplete(context, ownership);
+    ownership.reconciledRevision = isReconciled ? context.revision : undefined;
     return false;
   }
 
@@ -464,13 +464,13 @@ export class RoleMachine {
     if (now - progressAt > limits.confirmMs) for (const { done } of waiting.splice(0)) done(undefined);
   }
 
-  #listed(slot: SlotState, ownership: Ownership, isDone: boolean): void {
+  #onListed(slot: SlotState, ownership: Ownership, isDone: boolean): void {
     if (!isDone) {
       this.#lose(slot, ownership);
       return;
     }
     if (ownership.handover === undefined) this.context.effects.resume(slot.index);
-    this.#care(slot);
+    this.#reconcile(slot);
   }
 
   /** False if another node has a later term, or if the session named in the claim of a strict slot has ended. */
@@ -486,11 +486,11 @@ export class RoleMachine {
    */
   #renewOrLose(slot: SlotState, ownership: Ownership): void {
     const { context } = this;
-    const isKept = context.ledger?.session !== undefined || context.sessionGap.keepsSlots(context.now);
+    const isRetained = context.ledger?.session !== undefined || context.sessionGap.keepsSlots(context.now);
     const isMoving = ownership.handover !== undefined || !context.ranking.has(context.self);
     // A running method must not outlast the session, and only releasing the slot aborts it.
     const isRunning = context.effects.isRunning?.(slot.index) === true;
-    if (!isKept || isMoving || isRunning || this.#isReplaced(slot, ownership)) return this.#lose(slot, ownership);
+    if (!isRetained || isMoving || isRunning || this.#isReplaced(slot, ownership)) return this.#lose(slot, ownership);
     this.#failOverdue(ownership);
     renewClaim(context, slot, ownership, (isDone) => {
       if (!isDone) return this.#lose(slot, ownership);
@@ -510,7 +510,7 @@ export class RoleMachine {
   }
 
   /** Reconciles a slot that this node does not own. Returns true if it needs no further visit. */
-  #careUnowned(slot: SlotState): boolean {
+  #reconcileUnowned(slot: SlotState): boolean {
     const { directory, ranking, self, now, limits } = this.context;
     if (slot.carried.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarried();
     if (slot.takeover !== undefined) {
@@ -528,7 +528,7 @@ export class RoleMachine {
   }
 
   /**
-   * Starts a takeover if the limits allow it. Returns true if `TakeoverTurns` has deferred the slot, so that it need
+   * Starts a takeover if the limits allow it. Returns true if `TakeoverScheduler` has deferred the slot, so that it need
    * not stay due. Handovers have a limit of their own.
    */
   #takeOver(slot: SlotState): boolean {
@@ -536,7 +536,7 @@ export class RoleMachine {
     // A slot that never had an owner is not throttled, because at the first start no caller is being served yet.
     const isThrottled = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
     if ((isThrottled && !throttle.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
-    if (!slot.isOffered && !this.#turns.take(slot)) return true;
+    if (!slot.isOffered && !this.#takeoverScheduler.take(slot)) return true;
     if (isThrottled) throttle.started();
     this.#takeovers.begin(slot);
     return false;
@@ -567,7 +567,7 @@ export class RoleMachine {
     }
     slot.isOffered = true;
     slot.takeoverAt = this.context.now;
-    this.#care(slot);
+    this.#reconcile(slot);
   }
 
   #onCollect(slot: SlotState, from: string, attempt: number): void {

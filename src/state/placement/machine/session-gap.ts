@@ -6,14 +6,14 @@ export const sessionGapMsMax = 30_000;
  * How long a node still counts as responding after its last lease grant. This is less than a session takes to end, so
  * that a failed registry leader does not count.
  */
-export const answerMsMax = 4000;
+export const responseAgeMsMax = 4000;
 /**
  * Time to learn whether the others have lost their sessions too. It equals the safety margin of a default session, so
  * no takeover waits beyond the session's end.
  */
-const firstMs = 2000;
+const initialGraceMs = 2000;
 /** Time to open a session after another node has one again. */
-const lastMs = 5000;
+const reconnectGraceMs = 5000;
 
 /**
  * The other nodes, as a node without a session sees them. `same`: all that respond have no session either. `serving`:
@@ -40,10 +40,10 @@ export class SessionGap {
   continue(others: OtherNodes, now: MonotonicMs): void {
     if (this.#since === undefined) {
       this.#since = now;
-      this.#keepUntil = now + firstMs;
+      this.#keepUntil = now + initialGraceMs;
     }
     if (others === 'away') this.#keepUntil = now;
-    else if (others === 'same') this.#keepUntil = Math.min(now + lastMs, this.#since + sessionGapMsMax);
+    else if (others === 'same') this.#keepUntil = Math.min(now + reconnectGraceMs, this.#since + sessionGapMsMax);
   }
 
   /** Called in each tick with a session. */

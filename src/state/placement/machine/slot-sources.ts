@@ -36,10 +36,10 @@ export function chooseStrictSources(
   const replicas = all.filter(([node, history]) => isReplica(claim, node, history));
   if (replicas.length > 0) return replicas.toSorted((left, right) => countOf(right) - countOf(left)).slice(0, 1);
   // Each corrupt replica had every confirmed change, so their union is missing only what all of them have lost.
-  const damaged = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
-  if (damaged.length === claim.holders.length) return damaged;
-  const isGivenUp = (node: string): boolean => ledger.isLost(node) || damaged.some(([name]) => name === node);
-  return claim.holders.every(isGivenUp) ? chooseUnlisted(all) : [];
+  const corrupt = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
+  if (corrupt.length === claim.holders.length) return corrupt;
+  const isLostOrCorrupt = (node: string): boolean => ledger.isLost(node) || corrupt.some(([name]) => name === node);
+  return claim.holders.every(isLostOrCorrupt) ? chooseUnlisted(all) : [];
 }
 
 /**

@@ -21,7 +21,7 @@ export class SlotState {
   /** The newest term that this node has promised or seen. Older ones are refused. */
   promised: Term | undefined;
   /** Set while this node is taking the slot over. */
-  takeover: Question | undefined;
+  takeover: Takeover | undefined;
   /** Set while this node owns the slot. */
   ownership: Ownership | undefined;
   /** Set while this node is a follower, including while it is being filled. */
@@ -63,7 +63,7 @@ export class SlotState {
  * A takeover in progress: this node sends `ask` to all others, and collects their promises and then the records that it
  * is missing.
  */
-export interface Question {
+export interface Takeover {
   readonly term: Term;
   /** When `ask` was last sent to each node. */
   readonly askedAt: Map<string, MonotonicMs>;
@@ -97,12 +97,12 @@ export interface Question {
 /** The records that a new owner is fetching from other nodes. `sources` has the nodes whose transfer is incomplete. */
 export interface Collection {
   readonly union: RecordUnion;
-  readonly sources: Map<string, Incoming>;
+  readonly sources: Map<string, IncomingTransfer>;
   progressAt: MonotonicMs;
 }
 
 /** The chunks of a transfer that have arrived so far. */
-export interface Incoming {
+export interface IncomingTransfer {
   readonly attempt: number;
   readonly records: Map<string, PackedRecord>;
   nextIndex: number;
@@ -141,7 +141,7 @@ export class Ownership {
    */
   reconciledRevision: number | undefined;
 
-  constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Question, 'entry'>, now: MonotonicMs) {
+  constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Takeover, 'entry'>, now: MonotonicMs) {
     this.term = start.term;
     this.isPartial = start.isPartial;
     this.taken = start.taken;
@@ -219,7 +219,7 @@ export interface TransferOrder {
 export interface WaitingChange {
   readonly number: number;
   /** Called once, with the number of replicas, or with `undefined` if the change was not confirmed. */
-  readonly done: (copies: number | undefined) => void;
+  readonly done: (replicaCount: number | undefined) => void;
 }
 
 /** The owner's view of a node that holds a replica of the slot. */
@@ -265,7 +265,7 @@ export interface Following {
   /**
    * The records that are being received. They replace the old ones atomically, so that a replica is always complete.
    */
-  incoming: Incoming | undefined;
+  incoming: IncomingTransfer | undefined;
   /** True once the transfer is complete, and changes are applied directly. */
   isLive: boolean;
 }

@@ -16,8 +16,8 @@ export class SlotThrottle {
   /**
    * Slots that a call has waited for since the last tick began. They are not throttled, in this tick or in the next.
    */
-  #wanted = new Set<number>();
-  #wantedBefore = new Set<number>();
+  #prioritized = new Set<number>();
+  #prioritizedBefore = new Set<number>();
   #startsMax = startsMin;
   #starts = 0;
   #tickedAt = 0;
@@ -36,15 +36,16 @@ export class SlotThrottle {
     this.#tickedAt = now;
     this.#starts = 0;
     this.#isBehind = false;
-    if (this.#wanted.size + this.#wantedBefore.size > 0) [this.#wantedBefore, this.#wanted] = [this.#wanted, new Set()];
+    if (this.#prioritized.size + this.#prioritizedBefore.size > 0)
+      [this.#prioritizedBefore, this.#prioritized] = [this.#prioritized, new Set()];
   }
 
   prioritize(slot: number): void {
-    this.#wanted.add(slot);
+    this.#prioritized.add(slot);
   }
 
   isPrioritized(slot: number): boolean {
-    return this.#wanted.has(slot) || this.#wantedBefore.has(slot);
+    return this.#prioritized.has(slot) || this.#prioritizedBefore.has(slot);
   }
 
   /** True if another throttled slot may start in this tick. */

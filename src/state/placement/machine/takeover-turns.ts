@@ -11,37 +11,37 @@ type Awaited = 'step' | 'answer';
  * Decides when the takeover of a slot without an owner may begin. It resumes at the first deferred slot, so that no
  * step scans all slots.
  */
-export class TakeoverTurns {
+export class TakeoverScheduler {
   readonly #context: RoleContext;
   readonly #step: StepBudget;
-  readonly #care: (slot: SlotState) => void;
+  readonly #reconcile: (slot: SlotState) => void;
   /** Background slots whose takeover is in progress. */
-  readonly #asking = new Set<SlotState>();
+  readonly #inProgress = new Set<SlotState>();
   /** The lowest index of a deferred slot for each reason; infinite if there is none. */
   readonly #firstWaiting: Record<Awaited, number> = { step: Infinity, answer: Infinity };
 
-  /** `care` is called for a deferred slot that may be able to begin now. */
-  constructor(context: RoleContext, step: StepBudget, care: (slot: SlotState) => void) {
+  /** `reconcile` is called for a deferred slot that may be able to begin now. */
+  constructor(context: RoleContext, step: StepBudget, reconcile: (slot: SlotState) => void) {
     this.#context = context;
     this.#step = step;
-    this.#care = care;
+    this.#reconcile = reconcile;
   }
 
-  /** Returns true if the takeover may begin now. Otherwise `care` is called for the slot later. */
+  /** Returns true if the takeover may begin now. Otherwise `reconcile` is called for the slot later. */
   take(slot: SlotState): boolean {
     const { view, limits } = this.#context;
     const isAlone = view.present.size === 0;
     const isBackground = !isAlone && this.#context.isBackground(slot);
-    if (isBackground && this.#asking.size >= limits.backgroundQuestionsMax) return this.#refuse(slot, 'answer');
-    if (!this.#step.mayWork()) return this.#refuse(slot, 'step');
+    if (isBackground && this.#inProgress.size >= limits.backgroundQuestionsMax) return this.#defer(slot, 'answer');
+    if (!this.#step.mayWork()) return this.#defer(slot, 'step');
     this.#step.spend(isAlone ? loneTakeoverRecords : takeoverRecords);
-    if (isBackground) this.#asking.add(slot);
+    if (isBackground) this.#inProgress.add(slot);
     return true;
   }
 
   /** Forgets the takeovers that have ended without a message. */
   tick(): void {
-    for (const slot of this.#asking) if (slot.takeover === undefined) this.#asking.delete(slot);
+    for (const slot of this.#inProgress) if (slot.takeover === undefined) this.#inProgress.delete(slot);
   }
 
   /** Resumes the deferred slots when a new step has begun. */
@@ -55,12 +55,12 @@ export class TakeoverTurns {
    * the step's budget.
    */
   received(slot: SlotState): void {
-    if (slot.takeover !== undefined || !this.#asking.delete(slot) || this.#firstWaiting.answer === Infinity) return;
+    if (slot.takeover !== undefined || !this.#inProgress.delete(slot) || this.#firstWaiting.answer === Infinity) return;
     this.#step.spend(-takeoverRecords);
     this.#resume('answer');
   }
 
-  #refuse({ index }: SlotState, awaited: Awaited): false {
+  #defer({ index }: SlotState, awaited: Awaited): false {
     this.#firstWaiting[awaited] = Math.min(index, this.#firstWaiting[awaited]);
     return false;
   }
@@ -73,7 +73,7 @@ export class TakeoverTurns {
     for (let index = from; first[awaited] === Infinity; index += 1) {
       const slot = slots[index];
       if (slot === undefined) return;
-      if ((slot.ownership ?? slot.takeover ?? directory.ownerOf(index)) === undefined) this.#care(slot);
+      if ((slot.ownership ?? slot.takeover ?? directory.ownerOf(index)) === undefined) this.#reconcile(slot);
       // The budget is used up, so the next step continues from there.
       if (first.step <= index) return;
     }

@@ -1,16 +1,16 @@
 import { invariant } from '../../../base/assert.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import { findAwaitedReplicas } from './awaited-replicas.js';
-import { addPiece } from './following.js';
+import { addChunk } from './following.js';
 import type { History } from './history.js';
 import { findAhead, type Outsiders } from './outsiders.js';
 import { endsPartial, staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
-import { isStranger, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
+import { isLoneStarter, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
 import { chooseSources, chooseStrictSources, type Source } from './slot-sources.js';
-import { type Incoming, Ownership, type Question, type SlotState } from './slot-state.js';
+import { type IncomingTransfer, Ownership, type Takeover, type SlotState } from './slot-state.js';
 import type { LedgerEntry } from './strict-ledger.js';
 import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
 
@@ -33,8 +33,8 @@ import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
 export class Takeovers {
   readonly #context: RoleContext;
   readonly #started: (slot: SlotState, ownership: Ownership) => void;
-  /** When `#askViews` last sent its messages, which limits their rate. */
-  #viewsAskedAt = 0;
+  /** When `#requestViews` last sent its messages, which limits their rate. */
+  #viewsRequestedAt = 0;
 
   constructor(context: RoleContext, started: (slot: SlotState, ownership: Ownership) => void) {
     this.#context = context;
@@ -89,9 +89,9 @@ export class Takeovers {
     for (const node of view.everyone) {
       if (takeover.promises.has(node)) continue;
       isComplete = false;
-      const askedAt = takeover.askedAt.get(node);
-      if (askedAt !== undefined && now - askedAt < this.#askPauseMs(slot, node, askedAt)) continue;
-      if (askedAt !== undefined && !view.present.has(node)) this.#askViews(slot, takeover);
+      const sentAt = takeover.askedAt.get(node);
+      if (sentAt !== undefined && now - sentAt < this.#retryDelayMs(slot, node, sentAt)) continue;
+      if (sentAt !== undefined && !view.present.has(node)) this.#requestViews(slot, takeover);
       takeover.askedAt.set(node, now);
       effects.send(node, { kind: 'ask', slot: slot.index, term: takeover.term });
     }
@@ -107,7 +107,7 @@ export class Takeovers {
       return;
     }
     const isAhead = takeover !== undefined && compareTerms(takeover.term, term) > 0;
-    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#lacksReplicas(slot)) {
+    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#mayMissReplicas(slot)) {
       effects.send(from, { kind: 'wait', slot: index, term });
     } else if (promised !== undefined && compareTerms(promised, term) > 0) {
       effects.send(from, { kind: 'refused', slot: index, term: promised });
@@ -151,7 +151,7 @@ export class Takeovers {
   /** Handles `refused`: another node has promised a later term. */
   onRefused(slot: SlotState, term: Term): void {
     slot.promised = laterTerm(slot.promised, term);
-    if (slot.takeover !== undefined && compareTerms(slot.takeover.term, term) < 0) this.#askLater(slot);
+    if (slot.takeover !== undefined && compareTerms(slot.takeover.term, term) < 0) this.#retryLater(slot);
   }
 
   /** Aborts any takeover, and leaves the slot to another node. */
@@ -171,7 +171,7 @@ export class Takeovers {
     takeover.promises.delete(node);
     takeover.askedAt.delete(node);
     takeover.joined = takeover.joined.filter((one) => one !== node);
-    if (takeover.collection?.sources.has(node) === true) this.#askLater(slot);
+    if (takeover.collection?.sources.has(node) === true) this.#retryLater(slot);
   }
 
   /** Handles a chunk of the records that are being collected from another node. */
@@ -180,7 +180,7 @@ export class Takeovers {
     if (takeover?.collection === undefined) return;
     const { collection } = takeover;
     const source = collection.sources.get(from);
-    if (source === undefined || !addPiece(this.#context, slot, source, message)) return;
+    if (source === undefined || !addChunk(this.#context, slot, source, message)) return;
     collection.progressAt = this.#context.now;
     if (message.history === undefined) return;
     // The node has deleted its records since its promise.
@@ -197,21 +197,21 @@ export class Takeovers {
    * The delay before `ask` is repeated. It is longer if a node that is short of CPU may still have the message in its
    * queue, because repeating it for hundreds of slots would only put that node further behind.
    */
-  #askPauseMs(slot: SlotState, node: string, askedAt: MonotonicMs): number {
+  #retryDelayMs(slot: SlotState, node: string, sentAt: MonotonicMs): number {
     const { replicaLeases, limits, view } = this.#context;
     const isQueued =
       slot.takeover?.isToldToWait === false && view.present.has(node) && this.#context.isBackground(slot);
-    return isQueued || replicaLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
+    return isQueued || replicaLeases.isBehind(node, sentAt) ? limits.askBehindMs : limits.askAgainMs;
   }
 
   /**
    * Refreshes the views of the present nodes by sending them `ask`, each response to which brings the current view. A
    * silent node may be awaited only because of another node's outdated view.
    */
-  #askViews({ index }: SlotState, { term }: Question): void {
+  #requestViews({ index }: SlotState, { term }: Takeover): void {
     const { view, effects, limits, now } = this.#context;
-    if (now - this.#viewsAskedAt < limits.backOffMs) return;
-    this.#viewsAskedAt = now;
+    if (now - this.#viewsRequestedAt < limits.backOffMs) return;
+    this.#viewsRequestedAt = now;
     for (const node of view.present.keys()) effects.send(node, { kind: 'ask', slot: index, term });
   }
 
@@ -235,7 +235,7 @@ export class Takeovers {
     effects.send(from, { kind: 'promise', slot: index, term, history: slot.contents.history });
   }
 
-  #askLater(slot: SlotState): void {
+  #retryLater(slot: SlotState): void {
     slot.takeover = undefined;
     slot.takeoverAt = this.#context.now + this.#context.limits.askAgainMs;
   }
@@ -262,13 +262,13 @@ export class Takeovers {
    * lost a lease, or if they were given after the end of its session. Restarts the takeover if the claim has changed or
    * that session has ended since.
    */
-  #isFenced(slot: SlotState, question: Question): boolean {
-    const { entry, wasFree, promises } = question;
+  #isFenced(slot: SlotState, takeover: Takeover): boolean {
+    const { entry, wasFree, promises } = takeover;
     const { ledger, view } = this.#context;
     const isCurrent = ledger?.entryOf(slot.index)?.revision === entry?.revision;
     const owner = entry?.term;
     const hasPromised = owner !== undefined && promises.has(owner.node) && view.present.get(owner.node) === owner.epoch;
-    if (isCurrent && (wasFree || hasPromised || this.#isOusted(slot, question))) return true;
+    if (isCurrent && (wasFree || hasPromised || this.#isOusted(slot, takeover))) return true;
     if (!isCurrent || this.#isFree(entry)) this.begin(slot);
     return false;
   }
@@ -277,16 +277,16 @@ export class Takeovers {
    * True if the old owner cannot serve without writing a new claim, which would make this node's claim fail. Otherwise
    * it sends `oust` to the replicas.
    */
-  #isOusted({ index }: SlotState, question: Question): boolean {
+  #isOusted({ index }: SlotState, takeover: Takeover): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
-    const { entry, term } = question;
+    const { entry, term } = takeover;
     if (entry?.isLeased !== true) return false;
-    if (question.isOusted || entry.listedIn !== entry.term.counter) return true;
-    const copies = entry.holders.filter((node) => node !== entry.term.node);
-    if (copies.includes(self)) return view.hasOusted(entry.term, now);
-    if (now - question.oustedAt < limits.askAgainMs) return false;
-    question.oustedAt = now;
-    for (const node of copies) {
+    if (takeover.isOusted || entry.listedIn !== entry.term.counter) return true;
+    const followers = entry.holders.filter((node) => node !== entry.term.node);
+    if (followers.includes(self)) return view.hasOusted(entry.term, now);
+    if (now - takeover.oustedAt < limits.askAgainMs) return false;
+    takeover.oustedAt = now;
+    for (const node of followers) {
       if (peers.get(node)?.stance === undefined) continue;
       effects.send(node, { kind: 'oust', slot: index, term, owner: entry.term });
     }
@@ -296,24 +296,24 @@ export class Takeovers {
   /**
    * The standing of the side that has this history. It is `majority` if any node with that history is in the majority.
    */
-  #standingOf(slot: SlotState, question: Question, history: History): Standing {
-    const having = this.#sourcesOf(slot, question).filter(([, other]) => other.equals(history));
+  #standingOf(slot: SlotState, takeover: Takeover, history: History): Standing {
+    const having = this.#sourcesOf(slot, takeover).filter(([, other]) => other.equals(history));
     const all = having.map(([node]) => this.#context.standingOf(node));
     return all.includes('majority') ? 'majority' : (all[0] ?? 'unknown');
   }
 
-  #sourcesOf(slot: SlotState, { promises }: Question): readonly Source[] {
+  #sourcesOf(slot: SlotState, { promises }: Takeover): readonly Source[] {
     return [[this.#context.self, slot.contents.history], ...promises];
   }
 
   /** Called when all nodes have promised. Claims the slot, passes it on, or collects its records. */
-  #decide(slot: SlotState, question: Question): void {
-    for (const node of this.#context.view.everyone) invariant(question.promises.has(node), 'a promise of every node');
-    if (!this.#isFenced(slot, question)) return;
+  #decide(slot: SlotState, takeover: Takeover): void {
+    for (const node of this.#context.view.everyone) invariant(takeover.promises.has(node), 'a promise of every node');
+    if (!this.#isFenced(slot, takeover)) return;
     const { self, ranking, effects, ledger } = this.#context;
-    const sources = this.#choose(slot, question);
+    const sources = this.#choose(slot, takeover);
     const only = sources.length === 1 ? sources[0]?.[0] : undefined;
-    if (only === self) this.#claim(slot, question);
+    if (only === self) this.#claim(slot, takeover);
     else if (sources.length === 0) {
       effects.count('no-holder');
       this.stop(slot);
@@ -322,18 +322,18 @@ export class Takeovers {
       slot.wasPassedOn = true;
       this.stop(slot);
       effects.send(only, { kind: 'take', slot: slot.index });
-    } else this.#collect(slot, question, sources);
+    } else this.#collect(slot, takeover, sources);
   }
 
-  #choose(slot: SlotState, question: Question): readonly Source[] {
+  #choose(slot: SlotState, takeover: Takeover): readonly Source[] {
     const { ledger } = this.#context;
-    const all = this.#sourcesOf(slot, question);
-    const awaited = findAwaitedReplicas(this.#context, slot, question, all);
+    const all = this.#sourcesOf(slot, takeover);
+    const awaited = findAwaitedReplicas(this.#context, slot, takeover, all);
     slot.awaited = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
-    if (this.#lacksReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
-    const chosen = chooseStrictSources(all, question.entry, ledger);
-    const ahead = question.outside === undefined ? [] : findAhead(question.outside, chosen);
+    if (this.#mayMissReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
+    const chosen = chooseStrictSources(all, takeover.entry, ledger);
+    const ahead = takeover.outside === undefined ? [] : findAhead(takeover.outside, chosen);
     for (const node of ahead) this.#context.outsidersAhead.add(node);
     return ahead.length > 0 ? [] : chosen;
   }
@@ -346,24 +346,24 @@ export class Takeovers {
   /**
    * True if the registry does not know the replicas of a strict slot, and both of them may be among the absent nodes.
    */
-  #lacksReplicas({ index }: SlotState): boolean {
+  #mayMissReplicas({ index }: SlotState): boolean {
     const { ledger, absent } = this.#context;
     if (ledger === undefined || absent.length < 2 || ledger.knows(index)) return false;
     return absent.filter((node) => !ledger.isLost(node)).length >= 2;
   }
 
-  #collect(slot: SlotState, question: Question, chosen: readonly Source[]): void {
+  #collect(slot: SlotState, takeover: Takeover, chosen: readonly Source[]): void {
     const { effects, now, self } = this.#context;
-    const sources = new Map<string, Incoming>();
+    const sources = new Map<string, IncomingTransfer>();
     const union = new RecordUnion();
-    question.collection = { union, sources, progressAt: now };
-    const own = slot.contents.history.newest?.term ?? question.term;
-    const isOvertaken = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
+    takeover.collection = { union, sources, progressAt: now };
+    const own = slot.contents.history.newest?.term ?? takeover.term;
+    const isSuperseded = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
     // The changes of a later owner may replace the carried ones, so those cannot be confirmed.
-    if (isOvertaken || question.entry !== undefined) slot.failCarried();
+    if (isSuperseded || takeover.entry !== undefined) slot.failCarried();
     for (const [node, history] of chosen) {
       if (node === self) {
-        union.add(slot.contents.records, history, this.#standingOf(slot, question, history));
+        union.add(slot.contents.records, history, this.#standingOf(slot, takeover, history));
         continue;
       }
       const attempt = this.#context.nextAttempt();
@@ -375,31 +375,32 @@ export class Takeovers {
   /**
    * Called when this node has all records. In a strict role it must write its claim to the registry before it starts.
    */
-  #claim(slot: SlotState, question: Question): void {
+  #claim(slot: SlotState, takeover: Takeover): void {
     const { ledger } = this.#context;
     const session = ledger?.session;
-    if (ledger === undefined) this.#start(slot, question, undefined);
+    if (ledger === undefined) this.#start(slot, takeover, undefined);
     else if (session === undefined) this.stop(slot);
     else {
-      const { revision, ...list } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
-      question.isClaiming = true;
-      ledger.write(slot.index, { ...list, term: question.term, session, isLeased: true }, revision, (entry, now) => {
-        if (slot.takeover !== question) return;
+      const { revision, ...list } = takeover.entry ?? { holders: [], listedIn: 0, revision: 0 };
+      takeover.isClaiming = true;
+      ledger.write(slot.index, { ...list, term: takeover.term, session, isLeased: true }, revision, (entry, now) => {
+        if (slot.takeover !== takeover) return;
         this.#context.wake(now);
-        if (entry === undefined || ledger.session !== session) this.#askLater(slot);
-        else this.#start(slot, question, entry);
+        if (entry === undefined || ledger.session !== session) this.#retryLater(slot);
+        else this.#start(slot, takeover, entry);
       });
     }
   }
 
-  #start(slot: SlotState, question: Question, entry: LedgerEntry | undefined): void {
-    const { term: asked, promises, collection } = question;
-    assertMayStart(slot, question);
+  #start(slot: SlotState, takeover: Takeover, entry: LedgerEntry | undefined): void {
+    const { term: requested, promises, collection } = takeover;
+    assertMayStart(slot, takeover);
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
     const histories = [history, ...promises.values()];
     const isPartial = entry === undefined && this.#isPartial(slot, histories);
-    const term = entry === undefined && this.#yields(slot, question, histories) ? toPartialTerm(asked) : asked;
+    const term =
+      entry === undefined && this.#needsPartialMark(slot, takeover, histories) ? toPartialTerm(requested) : requested;
     slot.promised = laterTerm(slot.promised, term);
     const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
     const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
@@ -419,10 +420,12 @@ export class Takeovers {
   }
 
   /** The histories of the nodes, without those that began alone and so have nothing of this cluster's past. */
-  #withoutStrangers(slot: SlotState, question: Question): readonly History[] {
-    const sources = this.#sourcesOf(slot, question);
+  #withoutLoneStarters(slot: SlotState, takeover: Takeover): readonly History[] {
+    const sources = this.#sourcesOf(slot, takeover);
     const all = sources.map(([node]) => this.#context.standingOf(node));
-    return sources.filter(([node]) => !isStranger(this.#context.standingOf(node), all)).map(([, history]) => history);
+    return sources
+      .filter(([node]) => !isLoneStarter(this.#context.standingOf(node), all))
+      .map(([, history]) => history);
   }
 
   /** True if no node has the records of the last owner that this node knows of. */
@@ -439,9 +442,9 @@ export class Takeovers {
    * True if the new term must be marked as partial, so that its changes lose against those of a node that returns with
    * the records.
    */
-  #yields(slot: SlotState, question: Question, histories: readonly History[]): boolean {
+  #needsPartialMark(slot: SlotState, takeover: Takeover, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
-    const stays = histories.some(endsPartial) && staysPartial(this.#withoutStrangers(slot, question));
+    const stays = histories.some(endsPartial) && staysPartial(this.#withoutLoneStarters(slot, takeover));
     if (stays) return !this.#context.isPartialExpired(slot);
     // Not partial if a replica is back after a restart of all nodes: whatever a late node has beyond its records was
     // probably never confirmed.
@@ -451,13 +454,13 @@ export class Takeovers {
   }
 }
 
-function assertMayStart(slot: SlotState, question: Question): void {
+function assertMayStart(slot: SlotState, takeover: Takeover): void {
   // A later takeover or promise would have ended this term, and another node may own the slot by now.
-  invariant(slot.takeover === question && slot.ownership === undefined, 'the open question of a slot without an owner');
-  invariant(compareTerms(slot.promised ?? question.term, question.term) === 0, 'no later promise of a new owner');
+  invariant(slot.takeover === takeover && slot.ownership === undefined, 'the open question of a slot without an owner');
+  invariant(compareTerms(slot.promised ?? takeover.term, takeover.term) === 0, 'no later promise of a new owner');
   invariant(slot.following === undefined, 'that a new owner follows no other one');
   // One of the nodes that promised may be the only replica with a confirmed change.
-  invariant((question.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
+  invariant((takeover.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
 }
 
 /**

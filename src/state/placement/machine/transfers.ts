@@ -15,7 +15,7 @@ export type Urgency = (typeof urgencies)[number];
 const urgencies = ['awaited', 'repair', 'move'] as const;
 
 /** Identifies a chunk of a transfer. */
-interface PieceId {
+interface ChunkId {
   readonly slot: number;
   readonly attempt: number;
   readonly index: number;
@@ -32,7 +32,7 @@ interface Progress {
  */
 interface Route {
   readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
-  readonly open: (PieceId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
+  readonly open: (ChunkId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
   openBytes: number;
 }
 
@@ -76,7 +76,7 @@ export class Transfers {
     this.#pump();
   }
 
-  acknowledge(from: string, { slot, attempt, index }: PieceId): void {
+  acknowledge(from: string, { slot, attempt, index }: ChunkId): void {
     const route = this.#routes.get(from);
     if (route === undefined) return;
     const at = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
@@ -119,16 +119,16 @@ export class Transfers {
         if (route.openBytes >= limits.windowBytes) return;
         if (urgency !== 'awaited' && this.#budget.available(now) <= 0) return;
         if (!this.#step.mayWork()) return;
-        isOver = this.#sendPiece(route, order, progress);
+        isOver = this.#sendChunk(route, order, progress);
       }
       queue.delete(order);
     }
   }
 
   /** Sends the next chunk of a transfer. Returns true if it was the last one. */
-  #sendPiece(route: Route, order: TransferOrder, progress: Progress): boolean {
+  #sendChunk(route: Route, order: TransferOrder, progress: Progress): boolean {
     const { slot, to, attempt } = order;
-    const { records, unchanged, bytes, isLast } = this.#takePiece(slot, progress, order.known);
+    const { records, unchanged, bytes, isLast } = this.#takeChunk(slot, progress, order.known);
     const id = { slot: slot.index, attempt, index: progress.index };
     progress.index += 1;
     this.#budget.spend(bytes, this.#context.now);
@@ -142,30 +142,30 @@ export class Transfers {
     return isLast;
   }
 
-  #takePiece(slot: SlotState, progress: Progress, known: History): Piece {
+  #takeChunk(slot: SlotState, progress: Progress, known: History): Chunk {
     progress.records ??= slot.contents.records.entries();
-    const piece: Piece = { records: [], unchanged: [], bytes: pieceHeadBytes, isLast: false };
-    while (piece.bytes < this.#context.limits.pieceBytes) {
+    const chunk: Chunk = { records: [], unchanged: [], bytes: chunkHeadBytes, isLast: false };
+    while (chunk.bytes < this.#context.limits.pieceBytes) {
       const next = progress.records.next();
-      if (next.done === true) return { ...piece, isLast: true };
+      if (next.done === true) return { ...chunk, isLast: true };
       const [key, record] = next.value;
-      piece.bytes += key.length + recordHeadBytes;
-      if (known.contains(record)) piece.unchanged.push(key);
+      chunk.bytes += key.length + recordHeadBytes;
+      if (known.contains(record)) chunk.unchanged.push(key);
       else {
-        piece.records.push(next.value);
-        piece.bytes += record.value.length;
+        chunk.records.push(next.value);
+        chunk.bytes += record.value.length;
       }
     }
-    return piece;
+    return chunk;
   }
 }
 
-interface Piece {
+interface Chunk {
   readonly records: (readonly [string, StoredRecord])[];
   readonly unchanged: string[];
   readonly isLast: boolean;
   bytes: number;
 }
 
-const pieceHeadBytes = 64;
+const chunkHeadBytes = 64;
 const recordHeadBytes = 8;

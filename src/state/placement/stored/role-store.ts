@@ -8,9 +8,9 @@ import type { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
 import type { PlacementRole } from '../api.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
-import { sameTurnKeysMax, SlotTables, togetherKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.js';
+import { sameTurnKeysMax, SlotTables, atomicKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.js';
 import { isStoreFull } from './store-capacity.js';
-import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
+import { metadataKey, type RoleMetadata, StoredFormat, strictKey } from './stored-format.js';
 
 export interface RoleStoreDeps {
   readonly state: StateStore;
@@ -38,11 +38,11 @@ export class RoleStore {
   readonly #tables: SlotTables;
   /** The changes that are not in a plan yet, by slot. */
   readonly #unstored = new Map<number, UnstoredSlot>();
-  /** The estimated size (`weigh`) of each slot when it was last stored. */
-  readonly #weights: Float64Array;
-  #facts: RoleFacts;
+  /** The estimated size (`estimateBytes`) of each slot when it was last stored. */
+  readonly #storedBytes: Float64Array;
+  #metadata: RoleMetadata;
   #isStrict: boolean;
-  #areFactsStored = false;
+  #isMetadataStored = false;
   /** The `whenStored` callbacks that wait for the next plan. */
   #waiting: (() => void)[] = [];
   /** True from when a flush is scheduled until the state store has taken all writes of its plan. */
@@ -62,25 +62,25 @@ export class RoleStore {
     const { name, format = 1 } = role;
     this.#role = name;
     this.#deps = deps;
-    this.#weights = new Float64Array(slots);
+    this.#storedBytes = new Float64Array(slots);
     this.#format = new StoredFormat(name);
     this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
     this.#isStrict = deps.state.table(this.#format.headTable).has(strictKey);
-    const bytes = deps.state.table(this.#format.headTable).get(factsKey);
-    this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readMetadata(bytes);
-    if (this.#facts.slots !== slots) {
-      const text = `role ${name} has ${this.#facts.slots} slots in the data directory, and ${slots} here: the number can never change`;
-      throw new ClusterError('invalid-options', text);
+    const bytes = deps.state.table(this.#format.headTable).get(metadataKey);
+    this.#metadata = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readMetadata(bytes);
+    if (this.#metadata.slots !== slots) {
+      const message = `role ${name} has ${this.#metadata.slots} slots in the data directory, and ${slots} here: the number can never change`;
+      throw new ClusterError('invalid-options', message);
     }
-    if (this.#facts.format > format) {
-      const text = `role ${name} has format ${this.#facts.format} in the data directory, but this program reads only ${format}: use the newer program`;
-      throw new ClusterError('incompatible', text);
+    if (this.#metadata.format > format) {
+      const message = `role ${name} has format ${this.#metadata.format} in the data directory, but this program reads only ${format}: use the newer program`;
+      throw new ClusterError('incompatible', message);
     }
   }
 
   /** The other nodes that may have records of the role. */
   get members(): readonly string[] {
-    return this.#facts.members;
+    return this.#metadata.members;
   }
 
   /** True if the records are those of a strict role. */
@@ -91,8 +91,8 @@ export class RoleStore {
   set isStrict(isStrict: boolean) {
     if (isStrict === this.#isStrict) return;
     this.#isStrict = isStrict;
-    this.#areFactsStored = false;
-    this.#plan();
+    this.#isMetadataStored = false;
+    this.#scheduleFlush();
   }
 
   /** True if the state store has all changes. */
@@ -118,22 +118,22 @@ export class RoleStore {
   load(context: RoleContext): void {
     const plan = new WritePlan();
     const slots = this.#tables.load(context, plan);
-    for (const { index, contents } of context.slots) this.#weights[index] = weigh(contents);
+    for (const { index, contents } of context.slots) this.#storedBytes[index] = estimateBytes(contents);
     if (slots > 0) {
-      const text =
+      const message =
         'the data directory lacks records of some slots, which come back from their other replicas: check the disk';
-      this.#deps.logger.warn(text, { role: this.#role, slots });
+      this.#deps.logger.warn(message, { role: this.#role, slots });
     }
     this.#isWriting = true;
     void this.#write(plan, []);
   }
 
   setMetadata(members: readonly string[], format: number): void {
-    const known = this.#facts;
+    const known = this.#metadata;
     if (format <= known.format && members.join() === known.members.join()) return;
-    this.#facts = { slots: known.slots, format: Math.max(format, known.format), members };
-    this.#areFactsStored = false;
-    this.#plan();
+    this.#metadata = { slots: known.slots, format: Math.max(format, known.format), members };
+    this.#isMetadataStored = false;
+    this.#scheduleFlush();
   }
 
   changed(slot: SlotState, key: string): void {
@@ -147,16 +147,16 @@ export class RoleStore {
     unstored.hasNewHistory = true;
     if (records === old.records) return;
     const { keys } = unstored;
-    for (const key of old.records.keys()) if (!records.has(key) && keys.add(key).size > togetherKeysMax) return;
+    for (const key of old.records.keys()) if (!records.has(key) && keys.add(key).size > atomicKeysMax) return;
     for (const [key, record] of records) {
-      if (old.records.get(key) !== record && keys.add(key).size > togetherKeysMax) return;
+      if (old.records.get(key) !== record && keys.add(key).size > atomicKeysMax) return;
     }
   }
 
   /** Runs a function when all changes so far would survive a power failure. */
   whenStored(run: () => void): void {
     this.#waiting.push(run);
-    this.#plan();
+    this.#scheduleFlush();
   }
 
   close(): void {
@@ -170,7 +170,7 @@ export class RoleStore {
   async erase(): Promise<void> {
     const { state } = this.#deps;
     const tables: string[] = [];
-    for (let slot = 0; slot < this.#facts.slots; slot += 1) {
+    for (let slot = 0; slot < this.#metadata.slots; slot += 1) {
       tables.push(this.#format.recordTable(slot, 0), this.#format.recordTable(slot, 1));
     }
     tables.push(this.#format.sharedTable, this.#format.headTable);
@@ -192,12 +192,12 @@ export class RoleStore {
     if (unstored === undefined) {
       unstored = { contents, keys: new Set(), hasNewHistory: false };
       this.#unstored.set(index, unstored);
-      this.#plan();
+      this.#scheduleFlush();
     }
     return unstored;
   }
 
-  #plan(): void {
+  #scheduleFlush(): void {
     if (this.#isWriting || this.#isClosed) return;
     this.#isWriting = true;
     this.#deps.clock.afterTurn(() => this.#flushSoon());
@@ -214,7 +214,8 @@ export class RoleStore {
   #hasCapacity(): boolean {
     if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
     let growth = 0;
-    for (const [slot, { contents }] of this.#unstored) growth += weigh(contents) - (this.#weights[slot] ?? 0);
+    for (const [slot, { contents }] of this.#unstored)
+      growth += estimateBytes(contents) - (this.#storedBytes[slot] ?? 0);
     return growth <= 0;
   }
 
@@ -225,9 +226,9 @@ export class RoleStore {
   #hold(): void {
     const { clock, logger } = this.#deps;
     if (this.#heldSince === undefined) {
-      const text =
+      const message =
         'the state store holds twice its limit, so slots move or their changes wait: delete stored data, or add nodes';
-      logger.error(text, { role: this.#role });
+      logger.error(message, { role: this.#role });
       this.#heldSince = clock.now();
     }
     clock.setTimer(after(clock.now(), retryMs), () => this.#flush());
@@ -238,16 +239,16 @@ export class RoleStore {
     if (!this.#hasCapacity()) return this.#hold();
     this.#heldSince = undefined;
     const plan = new WritePlan();
-    if (!this.#areFactsStored) {
+    if (!this.#isMetadataStored) {
       const table = this.#format.headTable;
-      plan.add([{ table, key: factsKey, value: this.#format.writeMetadata(this.#facts) }]);
+      plan.add([{ table, key: metadataKey, value: this.#format.writeMetadata(this.#metadata) }]);
       if (this.#isStrict) plan.add([{ table, key: strictKey, value: Uint8Array.of(1) }]);
       else if (this.#deps.state.table(table).has(strictKey)) plan.add([{ table, key: strictKey }]);
-      this.#areFactsStored = true;
+      this.#isMetadataStored = true;
     }
     for (const [slot, unstored] of this.#unstored) {
       this.#tables.save(slot, unstored, plan);
-      this.#weights[slot] = weigh(unstored.contents);
+      this.#storedBytes[slot] = estimateBytes(unstored.contents);
     }
     this.#unstored.clear();
     const waiting = this.#waiting;
@@ -265,15 +266,15 @@ export class RoleStore {
     const isLong = plan.count > sameTurnKeysMax;
     for (const changes of plan.writes) {
       if (isLong) await nextTurn(clock);
-      await this.#repeat(async () => {
+      await this.#retry(async () => {
         await state.ready();
         state.write(changes, 'exempt');
       });
     }
     this.#isWriting = false;
-    if (this.#unstored.size > 0 || this.#waiting.length > 0 || !this.#areFactsStored) this.#plan();
+    if (this.#unstored.size > 0 || this.#waiting.length > 0 || !this.#isMetadataStored) this.#scheduleFlush();
     if (waiting.length > 0 || this.#failingSince !== undefined) {
-      await this.#repeat(() => state.stored());
+      await this.#retry(() => state.stored());
       this.#failingSince = undefined;
       this.#progressAt = clock.now();
     }
@@ -282,7 +283,7 @@ export class RoleStore {
   }
 
   /** Retries a step until it succeeds or the store is closed. */
-  async #repeat(step: () => Promise<void>): Promise<void> {
+  async #retry(step: () => Promise<void>): Promise<void> {
     const { clock, logger } = this.#deps;
     while (!this.#isClosed) {
       try {
@@ -304,7 +305,7 @@ export class RoleStore {
 }
 
 /** Estimates the space that the records of a slot take. */
-function weigh({ bytes, records }: SlotContents): number {
+function estimateBytes({ bytes, records }: SlotContents): number {
   return bytes + 64 * records.size;
 }
 

@@ -1,5 +1,5 @@
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
-import { damagedHistory } from '../machine/history.js';
+import { corruptHistory } from '../machine/history.js';
 import type { PackedRecord, RecordMemory, StoredRecord } from '../machine/record-memory.js';
 import type { RoleContext } from '../machine/role-context.js';
 import { SlotContents } from '../machine/slot-contents.js';
@@ -55,7 +55,7 @@ export class SlotTables {
   readonly #format: StoredFormat;
   readonly #isShared: (key: string) => boolean;
   /** Counts work, and returns true when the current slice should yield. */
-  readonly #isFull = countSteps(sameTurnKeysMax);
+  readonly #shouldYield = countSteps(sameTurnKeysMax);
   /** The current side of each slot; 0 if it has no entry. */
   readonly #sides = new Map<number, number>();
   /** How many tables refer to each shared value. */
@@ -73,13 +73,13 @@ export class SlotTables {
    */
   load(context: RoleContext, plan: WritePlan): number {
     const filled = new Set(this.#state.tables());
-    let damaged = 0;
+    let corrupt = 0;
     // Check all of the role's tables, because a corrupt store may have records without any head.
     const isNew = ![...filled].some((name) => this.#format.isOwnTable(name));
-    if (!isNew) for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) damaged += 1;
+    if (!isNew) for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) corrupt += 1;
     const table = this.#format.sharedTable;
     for (const [key] of this.#state.table(table).entries()) if (!this.#references.has(key)) plan.add([{ table, key }]);
-    return damaged;
+    return corrupt;
   }
 
   /** Plans the writes for a slot as it is now. All earlier plans MUST have been written. */
@@ -88,8 +88,8 @@ export class SlotTables {
     const side = this.#sides.get(slot) ?? 0;
     const table = this.#format.recordTable(slot, side);
     let bytes = 0;
-    for (const key of keys) if ((bytes += changeBytes(key, records.get(key)?.length)) > togetherBytesMax) break;
-    if (bytes > togetherBytesMax && keys.size > 1) {
+    for (const key of keys) if ((bytes += changeBytes(key, records.get(key)?.length)) > atomicBytesMax) break;
+    if (bytes > atomicBytesMax && keys.size > 1) {
       const head = this.#head(slot, 1 - side, contents);
       const other = this.#format.recordTable(slot, 1 - side);
       plan.rest.push(this.#move({ from: table, to: other }, freezeAll(records), head, plan));
@@ -98,17 +98,17 @@ export class SlotTables {
     }
     const changes = hasNewHistory ? this.#head(slot, side, contents) : [this.#number(slot, contents)];
     if (plan.count + keys.size > sameTurnKeysMax) {
-      plan.rest.push(this.#saveTogether(table, freeze(keys, records), changes, plan));
+      plan.rest.push(this.#saveAtomically(table, freeze(keys, records), changes, plan));
       return;
     }
     for (const key of keys) this.#change(table, key, records.get(key), changes);
     plan.add(changes);
   }
 
-  *#saveTogether(table: string, records: readonly Frozen[], changes: StateChange[], plan: WritePlan): Sliced<void> {
+  *#saveAtomically(table: string, records: readonly Frozen[], changes: StateChange[], plan: WritePlan): Sliced<void> {
     for (const { key, record } of records) {
       this.#change(table, key, record, changes);
-      if (this.#isFull(stepsOf(record))) yield;
+      if (this.#shouldYield(stepsOf(record))) yield;
     }
     plan.add(changes);
   }
@@ -121,12 +121,12 @@ export class SlotTables {
   ): Sliced<void> {
     for (const { key, record } of records) {
       plan.add(this.#change(to, key, record, []));
-      if (this.#isFull(stepsOf(record))) yield;
+      if (this.#shouldYield(stepsOf(record))) yield;
     }
     plan.add(head);
     for (const [key] of this.#state.table(from).entries()) {
       plan.add(this.#change(from, key, undefined, []));
-      if (this.#isFull()) yield;
+      if (this.#shouldYield()) yield;
     }
   }
 
@@ -151,15 +151,15 @@ export class SlotTables {
     let side = head?.side ?? 0;
     slot.contents = new SlotContents(read(side), head?.history);
     slot.promised = head?.history.newest?.term;
-    const isWhole = this.#isWhole(slot, head, ledger !== undefined);
-    if (!isWhole) {
+    const isIntact = this.#isIntact(slot, head, ledger !== undefined);
+    if (!isIntact) {
       let { records } = slot.contents;
       // The lost write may be the one that switched the side.
       if (records.size === 0) {
         side = 1 - side;
         records = read(side);
       }
-      slot.contents = new SlotContents(records, damagedHistory(view.self));
+      slot.contents = new SlotContents(records, corruptHistory(view.self));
       plan.add(this.#head(index, side, slot.contents));
     }
     if (slot.contents.history.isDamaged) {
@@ -168,14 +168,14 @@ export class SlotTables {
     if (side !== 0) this.#sides.set(index, side);
     const unused = this.#format.recordTable(index, 1 - side);
     if (filled.has(unused)) for (const [key] of this.#state.table(unused).entries()) plan.add([{ table: unused, key }]);
-    return isWhole;
+    return isIntact;
   }
 
   /**
    * True if a slot's records match its head. The checksum decides, because the state store also reports as corruption
    * the harmless torn tail that a power failure leaves.
    */
-  #isWhole({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
+  #isIntact({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
     if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
     if (contents.isEmpty) return contents.records.size === 0;
     // A slot that has lost its last write looks intact. A strict one must not continue from there while its other
@@ -267,6 +267,6 @@ function changeBytes(key: string, valueBytes = 0): number {
 export const sameTurnKeysMax = 5000;
 const writeBytes = 1024 * 1024;
 /** Max size of the changes of a slot that are written atomically with its head. */
-const togetherBytesMax = 4 * 1024 * 1024;
+const atomicBytesMax = 4 * 1024 * 1024;
 /** With more changed keys than this, `save` rewrites the whole slot, so further ones need not be tracked. */
-export const togetherKeysMax: number = togetherBytesMax / changeBytes('');
+export const atomicKeysMax: number = atomicBytesMax / changeBytes('');

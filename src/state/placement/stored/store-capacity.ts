@@ -14,7 +14,7 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
 }
 
 /** A follower of an owned slot whose state store is full. */
-export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
+export function findFullFollower({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
     if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;
   }
@@ -23,36 +23,36 @@ export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: numbe
 
 /** The error for a change that was rejected because a node's state store is full. */
 export function createFullError(node: string): ClusterError {
-  const text = `the state store of node ${node} is full, so this change was not stored: delete ${remedy}`;
-  return new ClusterError('disk-full', text, { ran: false });
+  const message = `the state store of node ${node} is full, so this change was not stored: delete ${remedy}`;
+  return new ClusterError('disk-full', message, { ran: false });
 }
 
 /** Raises a health warning while the state store is full. */
 export class StoreCapacity {
   readonly #state: StateStore | undefined;
-  readonly #concerns: Pick<NodeHealth, 'raise'>;
-  readonly #faults: WarningLog;
-  #clear: (() => void) | undefined;
+  readonly #health: Pick<NodeHealth, 'raise'>;
+  readonly #errorLog: WarningLog;
+  #clearWarning: (() => void) | undefined;
 
-  constructor(state: StateStore | undefined, concerns: Pick<NodeHealth, 'raise'>, faults: WarningLog) {
+  constructor(state: StateStore | undefined, health: Pick<NodeHealth, 'raise'>, errorLog: WarningLog) {
     this.#state = state;
-    this.#concerns = concerns;
-    this.#faults = faults;
+    this.#health = health;
+    this.#errorLog = errorLog;
   }
 
   check(): void {
     if (isStoreFull(this.#state)) {
-      this.#clear ??= this.#raise();
+      this.#clearWarning ??= this.#raise();
       return;
     }
-    this.#clear?.();
-    this.#clear = undefined;
+    this.#clearWarning?.();
+    this.#clearWarning = undefined;
   }
 
   #raise(): () => void {
     const subject = 'state store';
-    this.#faults.warn(`the state store is full: delete ${remedy}`, subject, { ...this.#state?.size });
-    return this.#concerns.raise({
+    this.#errorLog.warn(`the state store is full: delete ${remedy}`, subject, { ...this.#state?.size });
+    return this.#health.raise({
       kind: 'stopped',
       subject,
       message: 'The state store of this node is full. Changes that need more space may be refused or wait.',

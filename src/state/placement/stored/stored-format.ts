@@ -9,7 +9,7 @@ import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/place
 import type { StoredRecord } from '../machine/record-memory.js';
 
 /** The stored metadata of a role as a whole. */
-export interface RoleFacts {
+export interface RoleMetadata {
   readonly slots: number;
   /** The module's format version in which records were written. */
   readonly format: number;
@@ -28,8 +28,8 @@ export interface StoredHead extends SlotHead {
   readonly checksum: number | undefined;
 }
 
-/** The key of `RoleFacts`. */
-export const factsKey = 'role';
+/** The key of `RoleMetadata`. */
+export const metadataKey = 'role';
 
 /** A key that is present while the records are those of a strict role. */
 export const strictKey = 'strict';
@@ -60,7 +60,7 @@ export class StoredFormat {
     return table.endsWith(`/${this.#role}`);
   }
 
-  writeMetadata({ slots, format, members }: RoleFacts): Uint8Array {
+  writeMetadata({ slots, format, members }: RoleMetadata): Uint8Array {
     const writer = this.#begin();
     writer.u8(storedVersion);
     writer.varint(slots);
@@ -69,12 +69,12 @@ export class StoredFormat {
     return writer.take();
   }
 
-  readMetadata(bytes: Uint8Array): RoleFacts {
+  readMetadata(bytes: Uint8Array): RoleMetadata {
     const reader = new ByteReader(bytes);
     if (reader.u8() !== storedVersion) reader.fail();
-    const facts = { slots: reader.varint(), format: reader.varint(), members: [] as string[] };
-    while (reader.ok && reader.remaining > 0) facts.members.push(reader.text(nodeNameBytesMax));
-    return this.#checked(reader, facts);
+    const metadata = { slots: reader.varint(), format: reader.varint(), members: [] as string[] };
+    while (reader.ok && reader.remaining > 0) metadata.members.push(reader.text(nodeNameBytesMax));
+    return this.#checked(reader, metadata);
   }
 
   writeHead({ side, history }: SlotHead): Uint8Array {
@@ -129,8 +129,8 @@ export class StoredFormat {
 
   #checked<T>(reader: ByteReader, value: T): T {
     if (reader.ok) return value;
-    const text = `this release cannot read role ${this.#role} in the data directory: use the release that wrote it, or an empty directory`;
-    throw new ClusterError('incompatible', text);
+    const message = `this release cannot read role ${this.#role} in the data directory: use the release that wrote it, or an empty directory`;
+    throw new ClusterError('incompatible', message);
   }
 }
 

@@ -18,16 +18,16 @@ export interface SavedRegistry {
   readonly newest: VoterData;
 }
 
-type Folders = ReadonlyMap<string, NodeStorage>;
+type DataDirectories = ReadonlyMap<string, NodeStorage>;
 
 /**
  * Finds the most recent log among the data directories of a backup, which are given by node name. As in an election,
  * that log has all committed entries if a majority of its voters is in the backup. Otherwise it rejects with `damaged`.
  * Resolves with `undefined` if no directory belongs to a voter.
  */
-export async function readSavedRegistry(folders: Folders): Promise<SavedRegistry | undefined> {
+export async function readSavedRegistry(directories: DataDirectories): Promise<SavedRegistry | undefined> {
   const found = [];
-  for (const [node, storage] of folders) {
+  for (const [node, storage] of directories) {
     const data = await readVoter(storage);
     if (data !== undefined && logOf(data).last > 0) found.push({ node, data, log: logOf(data) });
   }
@@ -53,7 +53,7 @@ export async function readSavedRegistry(folders: Folders): Promise<SavedRegistry
  * has lost its disk.
  */
 export async function restoreRegistry(
-  folders: Folders,
+  directories: DataDirectories,
   { newest, voters: named }: SavedRegistry,
   createId: () => string,
 ): Promise<void> {
@@ -61,7 +61,7 @@ export async function restoreRegistry(
   const [index, term] = [logOf(newest).last + 1, newest.vote.term + 1];
   const snapshot = { index, term, voters, data: applyAll(newest).toSnapshot() };
   const shared = { group: createId(), vote: { term, vote: '' }, snapshot, entries: [], commit: index };
-  for (const [name, storage] of folders) {
+  for (const [name, storage] of directories) {
     const own = voters.find(({ node }) => node === name);
     await replaceVoter(storage, own && { ...shared, id: own.id });
   }

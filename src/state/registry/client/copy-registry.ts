@@ -32,7 +32,7 @@ const counterPath = '/registry-copy';
  */
 export async function copyRegistry(source: CopySource, target: Registry, options: CopyOptions): Promise<void> {
   const { clock, until, report } = options;
-  let copied = lastingValues(await target.list('/'));
+  let copied = persistentValues(await target.list('/'));
   if (copied.size > 0 && !options.overwrite) {
     throw new ClusterError('conflict', `the target has ${copied.size} keys; add --overwrite to replace all of them`);
   }
@@ -41,7 +41,7 @@ export async function copyRegistry(source: CopySource, target: Registry, options
     isLast = until?.aborted ?? true;
     if ((await revisionOf(source)) !== revision) {
       const listing = await source.list('/');
-      const values = lastingValues(listing);
+      const values = persistentValues(listing);
       const writes = difference(copied, values);
       if (!options.resetTokens) await raiseRevision(target, listing.revision, report);
       for (const part of split(writes)) await target.commit({ writes: part });
@@ -58,7 +58,7 @@ async function revisionOf(registry: CopySource): Promise<number> {
   return (await registry.list(counterPath)).revision;
 }
 
-function lastingValues({ entries }: RegistryListing): Map<string, string> {
+function persistentValues({ entries }: RegistryListing): Map<string, string> {
   return new Map(entries.filter(({ session }) => session === undefined).map(({ path, value }) => [path, value]));
 }
 
@@ -85,17 +85,17 @@ function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
 }
 
 /**
- * Raises the target's revision to at least `least`. Fencing tokens are revisions, and a database that has seen an old
+ * Raises the target's revision to at least `revisionMin`. Fencing tokens are revisions, and a database that has seen an old
  * token would refuse all lower ones. Only a write raises the revision of etcd.
  */
-async function raiseRevision(target: Registry, least: number, report: CopyOptions['report']): Promise<void> {
+async function raiseRevision(target: Registry, revisionMin: number, report: CopyOptions['report']): Promise<void> {
   let revision = await revisionOf(target);
-  if (revision >= least) return;
-  if (least - revision > 10_000) {
-    report(`${least - revision} writes keep the fencing tokens growing; --reset-tokens skips them`);
+  if (revision >= revisionMin) return;
+  if (revisionMin - revision > 10_000) {
+    report(`${revisionMin - revision} writes keep the fencing tokens growing; --reset-tokens skips them`);
   }
-  while (revision < least) {
-    const length = Math.min(500, least - revision);
+  while (revision < revisionMin) {
+    const length = Math.min(500, revisionMin - revision);
     revision = Math.max(...(await Promise.all(Array.from({ length }, () => target.put(counterPath, '')))));
   }
   await target.delete(counterPath);

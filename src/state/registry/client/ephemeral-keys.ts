@@ -1,8 +1,8 @@
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { repeat } from './waiting.js';
+import { retryUntilAborted } from './waiting.js';
 
-const restoredAtOnce = 64;
+const restoreConcurrency = 64;
 
 interface EphemeralKey {
   /** The last value that the registry has confirmed. */
@@ -48,8 +48,8 @@ export class EphemeralKeys {
   async restore(session: RegistrySession): Promise<void> {
     const paths = [...this.#keys.keys()];
     const restore = (path: string): Promise<void> =>
-      repeat(this.#context.clock, session.lost, () => this.#restoreKey(path, session));
-    while (paths.length > 0) await Promise.all(paths.splice(-restoredAtOnce).map(restore));
+      retryUntilAborted(this.#context.clock, session.lost, () => this.#restoreKey(path, session));
+    while (paths.length > 0) await Promise.all(paths.splice(-restoreConcurrency).map(restore));
   }
 
   async #restoreKey(path: string, { id: session }: RegistrySession): Promise<void> {

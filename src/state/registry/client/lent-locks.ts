@@ -3,7 +3,7 @@ import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js'
 import { nameToPath } from '../api/registry-checks.js';
 
 /** Identifies a place in the queue of a lock, by the id of its session. */
-export interface LockTicket {
+export interface LockHandle {
   readonly name: string;
   readonly session: string;
 }
@@ -17,7 +17,7 @@ export interface LockState {
  * Locks that this node takes on behalf of users of the console. Each has a session of its own, which only its user
  * renews. So it ends with that user's process and not with this node, and the node keeps no state.
  */
-export class LentLocks {
+export class UserLocks {
   readonly #backend: RegistryBackend;
 
   constructor(backend: RegistryBackend) {
@@ -25,7 +25,7 @@ export class LentLocks {
   }
 
   /** Joins the queue of a lock. If the response is lost, the place ends with its session. */
-  async enter(user: string, name: string, sessionMs: number): Promise<LockTicket & { readonly sessionMs: number }> {
+  async enter(user: string, name: string, sessionMs: number): Promise<LockHandle & { readonly sessionMs: number }> {
     const queue = toQueue(name);
     const granted = await this.#backend.openSession(sessionMs);
     const path = toPlace(queue, granted.id);
@@ -34,20 +34,20 @@ export class LentLocks {
   }
 
   /** Renews the session. Throws `not-found` if the place is lost. */
-  async renew(user: string, ticket: LockTicket): Promise<LockState> {
-    const { entries } = await this.#backend.list(toQueue(ticket.name), false);
-    const own = entries.find((entry) => isOwn(entry, user, ticket));
-    if (own === undefined || !(await this.#backend.renewSession(ticket.session))) {
-      throw new ClusterError('not-found', `the place in the queue of lock ${ticket.name} was lost`);
+  async renew(user: string, handle: LockHandle): Promise<LockState> {
+    const { entries } = await this.#backend.list(toQueue(handle.name), false);
+    const own = entries.find((entry) => isOwn(entry, user, handle));
+    if (own === undefined || !(await this.#backend.renewSession(handle.session))) {
+      throw new ClusterError('not-found', `the place in the queue of lock ${handle.name} was lost`);
     }
     const isFirst = entries.every(({ session, created }) => session === undefined || created >= own.created);
     return isFirst ? { token: own.created } : {};
   }
 
   /** Leaves the queue, which releases the lock. A place that is already lost is not an error. */
-  async leave(user: string, ticket: LockTicket): Promise<void> {
-    const entry = await this.#backend.get(toPlace(toQueue(ticket.name), ticket.session), false);
-    if (entry !== undefined && isOwn(entry, user, ticket)) await this.#backend.closeSession(ticket.session);
+  async leave(user: string, handle: LockHandle): Promise<void> {
+    const entry = await this.#backend.get(toPlace(toQueue(handle.name), handle.session), false);
+    if (entry !== undefined && isOwn(entry, user, handle)) await this.#backend.closeSession(handle.session);
   }
 }
 
@@ -64,6 +64,6 @@ function toPlace(queue: string, session: string): string {
  * True if an entry is this user's place. No operation of the console writes a key with a session, so this proves that
  * the session was opened for this user.
  */
-function isOwn({ path, session, value }: RegistryEntry, user: string, ticket: LockTicket): boolean {
-  return session === ticket.session && value === user && path === toPlace(toQueue(ticket.name), session);
+function isOwn({ path, session, value }: RegistryEntry, user: string, handle: LockHandle): boolean {
+  return session === handle.session && value === user && path === toPlace(toQueue(handle.name), session);
 }

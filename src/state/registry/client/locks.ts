@@ -12,7 +12,7 @@ import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.
 import type { ClientContext } from './client-context.js';
 import { HeldLock } from './held-lock.js';
 import { QueuePlace } from './queue-place.js';
-import { repeat, retryMs } from './waiting.js';
+import { retryUntilAborted, retryMs } from './waiting.js';
 import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, watchPath } from './watch-path.js';
 import { findGivenMs } from '../../../config/given-time.js';
@@ -73,7 +73,7 @@ export class Locks {
           outage = error;
           throw error;
         });
-      return await (request.mayWait ? repeat(clock, ended.signal, attempt) : attempt());
+      return await (request.mayWait ? retryUntilAborted(clock, ended.signal, attempt) : attempt());
     } finally {
       for (const unlisten of listeners) unlisten?.();
     }
@@ -127,8 +127,8 @@ function findHolder(queue: Iterable<RegistryEntry>): Leader | undefined {
  * holder.
  */
 function notGranted(name: string, waitMs: number, cause?: unknown): ClusterError {
-  const text = `lock ${name} was not granted within ${waitMs} ms`;
+  const message = `lock ${name} was not granted within ${waitMs} ms`;
   return cause === undefined
-    ? new ClusterError('deadline-exceeded', text, { ran: false })
-    : new ClusterError('deadline-exceeded', `${text}: ${withoutCode(errorText(cause))}`, { ran: false, cause });
+    ? new ClusterError('deadline-exceeded', message, { ran: false })
+    : new ClusterError('deadline-exceeded', `${message}: ${withoutCode(errorText(cause))}`, { ran: false, cause });
 }

@@ -4,7 +4,7 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { repeat, retryMs } from './waiting.js';
+import { retryUntilAborted, retryMs } from './waiting.js';
 
 /**
  * One waiter's position in the queue of a lock, stored as an ephemeral key. The oldest key in the queue holds the lock,
@@ -43,7 +43,7 @@ export class QueuePlace {
       (error: unknown) => (mayHaveRun(ClusterError.from(error, 'internal')) ? 'unknown' : 'no'),
     );
     const result = await committing;
-    if (!result.committed) throw placeLost();
+    if (!result.committed) throw placeLostError();
     return result.listing ?? backend.list(this.#queue, false);
   }
 
@@ -52,7 +52,7 @@ export class QueuePlace {
    */
   locate({ entries }: RegistryListing): { readonly own: RegistryEntry; readonly before: RegistryEntry | undefined } {
     const own = entries.find(({ path }) => path === this.path);
-    if (own === undefined || !this.session.isValid) throw placeLost();
+    if (own === undefined || !this.session.isValid) throw placeLostError();
     let before: RegistryEntry | undefined;
     for (const entry of entries) {
       const isEarlier = entry.session !== undefined && entry.created < own.created;
@@ -85,7 +85,7 @@ export class QueuePlace {
       });
     });
     await unlessAborted(changed, signal).finally(unfollow);
-    return repeat(clock, signal, () => unlessAborted(backend.list(this.#queue, false), signal));
+    return retryUntilAborted(clock, signal, () => unlessAborted(backend.list(this.#queue, false), signal));
   }
 
   /**
@@ -101,13 +101,13 @@ export class QueuePlace {
     if (entered === 'unknown') writes.push({ type: 'put', path: this.#cancelPath, value: '', session: session.id });
     const remove = (): Promise<unknown> => backend.commit({ writes });
     await remove().catch(() => {
-      repeat(clock, session.lost, remove).catch((error: unknown) => {
+      retryUntilAborted(clock, session.lost, remove).catch((error: unknown) => {
         if (session.isValid) logger.warn('a lock stays taken until the session of this node ends', { path, error });
       });
     });
   }
 }
 
-function placeLost(): ClusterError {
+function placeLostError(): ClusterError {
   return new ClusterError('unavailable', 'the place in the queue of the lock was lost; try again');
 }

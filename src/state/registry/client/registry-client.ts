@@ -32,16 +32,16 @@ import type {
 import type { ClientContext } from './client-context.js';
 import { EphemeralKeys } from './ephemeral-keys.js';
 import { guardBackend } from './guarded-backend.js';
-import { LentLocks } from './lent-locks.js';
+import { UserLocks } from './lent-locks.js';
 import { Locks } from './locks.js';
-import { type OwnFacts, ServiceDirectory } from './service-directory.js';
+import { type NodeMetadata, ServiceDirectory } from './service-directory.js';
 import { SessionManager } from './session-manager.js';
 import { watchPath } from './watch-path.js';
 
 export interface RegistryClientOptions extends RegistryContext {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
-  readonly describe: () => OwnFacts;
+  readonly describe: () => NodeMetadata;
   /** Called when an attempt to open a session fails. */
   readonly onNoSession?: ((error: Error) => void) | undefined;
   /**
@@ -57,7 +57,7 @@ const watchNames = new Set(['afterRevision']);
 
 /** Implements `Registry` for one process, on top of any backend. It starts opening a session on construction. */
 export class RegistryClient implements Registry {
-  readonly lent: LentLocks;
+  readonly lent: UserLocks;
   readonly #context: ClientContext;
   readonly #nodeName: string;
   readonly #stopped = new AbortController();
@@ -82,7 +82,7 @@ export class RegistryClient implements Registry {
       onNoSession: options.onNoSession,
     });
     this.#locks = new Locks(context, () => this.session(), options.drained);
-    this.lent = new LentLocks(context.backend);
+    this.lent = new UserLocks(context.backend);
     this.#directory = new ServiceDirectory(context, this, options.describe);
   }
 
@@ -154,8 +154,8 @@ export class RegistryClient implements Registry {
     return this.#locks.holder$('/elections', name);
   }
 
-  register(service: string, facts: DirectoryFacts = {}): Promise<DirectoryHandle> {
-    return this.#directory.register(service, facts);
+  register(service: string, metadata: DirectoryFacts = {}): Promise<DirectoryHandle> {
+    return this.#directory.register(service, metadata);
   }
 
   instances(service: string): Promise<readonly DirectoryEntry[]> {

@@ -10,7 +10,7 @@ import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, type KeyDifference, watchPath } from './watch-path.js';
 
 /** The fields of a directory entry that describe this node, and are the same for all of its services. */
-export type OwnFacts = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;
+export type NodeMetadata = Omit<DirectoryEntry, 'service' | 'id' | 'facts'>;
 
 const root = '/services';
 
@@ -18,17 +18,17 @@ const root = '/services';
 export class ServiceDirectory {
   readonly #context: ClientContext;
   readonly #keys: Pick<Registry, 'put' | 'delete'>;
-  readonly #describe: () => OwnFacts;
+  readonly #describe: () => NodeMetadata;
   /** Number of registrations of each service by this client. It makes their instance ids unique. */
   readonly #counts = new Map<string, number>();
 
-  constructor(context: ClientContext, keys: Pick<Registry, 'put' | 'delete'>, describe: () => OwnFacts) {
+  constructor(context: ClientContext, keys: Pick<Registry, 'put' | 'delete'>, describe: () => NodeMetadata) {
     this.#context = context;
     this.#keys = keys;
     this.#describe = describe;
   }
 
-  async register(service: string, first: DirectoryFacts): Promise<DirectoryHandle> {
+  async register(service: string, initialMetadata: DirectoryFacts): Promise<DirectoryHandle> {
     const own = this.#describe();
     const count = (this.#counts.get(service) ?? 0) + 1;
     // The id is derived from the node name, so a restarted node overwrites its old entry.
@@ -41,17 +41,17 @@ export class ServiceDirectory {
       last = last.then(write, write);
       await last;
     };
-    const update = async (facts: DirectoryFacts): Promise<void> => {
+    const update = async (metadata: DirectoryFacts): Promise<void> => {
       if (hasLeft) throw new ClusterError('not-found', `${id} has left service ${service}; register again`);
-      checkObject('facts', "give an object, such as { queue: 'mail' }", facts);
-      const value = JSON.stringify({ service, id, ...own, facts });
+      checkObject('facts', "give an object, such as { queue: 'mail' }", metadata);
+      const value = JSON.stringify({ service, id, ...own, facts: metadata });
       await inOrder(() => this.#keys.put(path, value, { ephemeral: true }));
     };
     const leave = (): Promise<void> => {
       hasLeft = true;
       return inOrder(() => this.#keys.delete(path));
     };
-    await update(first).catch((error: unknown) => {
+    await update(initialMetadata).catch((error: unknown) => {
       // The write may have been applied. Let the next attempt reuse the id, so that the node is not listed twice.
       if (this.#counts.get(service) === count) this.#counts.set(service, count - 1);
       throw error;
@@ -66,9 +66,9 @@ export class ServiceDirectory {
 
   instances$(service: string): Observable<DirectoryEvent> {
     return defer(() => {
-      const copy = new Map<string, RegistryEntry>();
+      const cache = new Map<string, RegistryEntry>();
       return watchPath(this.#context, nameToPath(root, service)).pipe(
-        mergeMap((event) => applyEvent(copy, event).flatMap((difference) => this.#toEvents(difference))),
+        mergeMap((event) => applyEvent(cache, event).flatMap((difference) => this.#toEvents(difference))),
       );
     });
   }

@@ -77,18 +77,18 @@ export class SessionManager {
       stopped.throwIfAborted();
       const session = new TimedSession(clock, granted, sentAt);
       this.#session = session;
-      session.lost.addEventListener('abort', () => this.#change(['connected', 'suspended', 'reconnected'], 'lost'));
+      session.lost.addEventListener('abort', () => this.#transition(['connected', 'suspended', 'reconnected'], 'lost'));
       void this.#keepAlive(session, sentAt);
       await this.#options.restore(session);
       if (!session.isValid) throw new ClusterError('unavailable', 'the registry is too slow for the session time');
-      this.#change(['connecting'], 'connected');
-      this.#change(['lost'], 'reconnected');
+      this.#transition(['connecting'], 'connected');
+      this.#transition(['lost'], 'reconnected');
       return session;
     } catch (error) {
       this.#session?.end();
-      const fault = ClusterError.from(error, 'unavailable');
-      if (!stopped.aborted) this.#options.onNoSession?.(fault);
-      throw notRun(fault);
+      const failure = ClusterError.from(error, 'unavailable');
+      if (!stopped.aborted) this.#options.onNoSession?.(failure);
+      throw notRun(failure);
     }
   }
 
@@ -108,15 +108,15 @@ export class SessionManager {
     this.#session = undefined;
   }
 
-  async #keepAlive(session: TimedSession, askedAt: number): Promise<void> {
+  async #keepAlive(session: TimedSession, requestedAt: number): Promise<void> {
     const { backend, clock, logger } = this.#context;
     const heartbeatMs = Math.min(this.#options.heartbeatMs, session.sessionMs / 3);
     const change = (from: readonly RegistryState[], to: RegistryState): void => {
-      if (session.isValid) this.#change(from, to);
+      if (session.isValid) this.#transition(from, to);
     };
     const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
     // The session timeout counts from the open request, which may have waited for a leader.
-    await sleep(clock, Math.max(0, askedAt + heartbeatMs - clock.now()));
+    await sleep(clock, Math.max(0, requestedAt + heartbeatMs - clock.now()));
     while (session.isValid) {
       const sentAt = clock.now();
       // Align renewals to a time grid: those that arrive together share one confirmation round of the voters.
@@ -137,7 +137,7 @@ export class SessionManager {
     }
   }
 
-  #change(from: readonly RegistryState[], to: RegistryState): void {
+  #transition(from: readonly RegistryState[], to: RegistryState): void {
     if (!from.includes(this.#state) || this.#context.stopped.aborted) return;
     this.#state = to;
     this.#options.onState(to);

@@ -6,7 +6,7 @@ import type { RegistrySession } from '../api.js';
  * Fraction of the session timeout during which the client treats its session as valid. The rest is a safety margin for
  * clock drift, and for lock holders to stop their work.
  */
-const validShare = 0.8;
+const validFraction = 0.8;
 
 /** The client's view of a session. Its timeout counts from when the last confirmed renewal was sent. */
 export class TimedSession implements RegistrySession {
@@ -30,7 +30,7 @@ export class TimedSession implements RegistrySession {
   }
 
   get isValid(): boolean {
-    return !this.lost.aborted && this.#clock.now() < this.#sentAt + this.sessionMs * validShare;
+    return !this.lost.aborted && this.#clock.now() < this.#sentAt + this.sessionMs * validFraction;
   }
 
   /** The time until the registry may end the session. */
@@ -55,6 +55,6 @@ export class TimedSession implements RegistrySession {
   }
 
   #setTimer(): CancelTimer {
-    return this.#clock.setTimer(after(this.#sentAt, this.sessionMs * validShare), () => this.end());
+    return this.#clock.setTimer(after(this.#sentAt, this.sessionMs * validFraction), () => this.end());
   }
 }

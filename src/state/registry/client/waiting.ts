@@ -7,7 +7,7 @@ import { retry, type RetryPlan } from '../../../base/time/retry.js';
 export const retryMs = 200;
 
 /** Retries an idempotent call during an outage, until the signal is aborted. */
-export function repeat<T>(clock: Clock, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+export function retryUntilAborted<T>(clock: Clock, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   const plan: RetryPlan = {
     budget: 'registry',
     pause: retryMs,

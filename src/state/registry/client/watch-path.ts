@@ -18,28 +18,28 @@ export function watchPath(context: ClientContext, path: string, afterRevision?: 
   const { backend, clock, stopped } = context;
   return new Observable((subscriber) => {
     checkRoot(path);
-    let known = afterRevision;
+    let lastRevision = afterRevision;
     let unfollow: (() => void) | undefined;
     const follower: ChangeFollower = {
       changed: (revision, changes) => {
-        known = revision;
+        lastRevision = revision;
         if (changes.length > 0) subscriber.next({ type: 'changes', revision, changes });
       },
       failed: (error) => {
         const needsSnapshot = error.code === 'compacted' && afterRevision === undefined;
-        if (needsSnapshot) known = undefined;
+        if (needsSnapshot) lastRevision = undefined;
         if (!needsSnapshot && !isTransient(error)) return subscriber.error(error);
         const pauseMs = retryPauseMs(clock, { budget: 'watches', pause: retryMs }, error);
         clock.setTimer(after(clock.now(), pauseMs), start);
       },
     };
     const follow = async (): Promise<void> => {
-      if (known === undefined) {
+      if (lastRevision === undefined) {
         const listing = await backend.list(path, false);
-        known = listing.revision;
+        lastRevision = listing.revision;
         subscriber.next({ type: 'snapshot', ...listing });
       }
-      if (!subscriber.closed) unfollow = backend.follow(path, known, follower);
+      if (!subscriber.closed) unfollow = backend.follow(path, lastRevision, follower);
     };
     const start = (): void => {
       if (!subscriber.closed) follow().catch((error: unknown) => follower.failed(ClusterError.from(error, 'internal')));
@@ -54,18 +54,18 @@ export function watchPath(context: ClientContext, path: string, afterRevision?: 
 export type KeyDifference = readonly [before: RegistryEntry | undefined, after: RegistryEntry | undefined];
 
 /** Applies an event to a local cache of the watched keys, and returns the keys that changed. */
-export function applyEvent(copy: Map<string, RegistryEntry>, event: RegistryEvent): readonly KeyDifference[] {
+export function applyEvent(cache: Map<string, RegistryEntry>, event: RegistryEvent): readonly KeyDifference[] {
   const next = new Map<string, RegistryEntry | undefined>();
   if (event.type === 'snapshot') {
-    for (const path of copy.keys()) next.set(path, undefined);
+    for (const path of cache.keys()) next.set(path, undefined);
     for (const entry of event.entries) next.set(entry.path, entry);
   } else for (const change of event.changes) next.set(change.path, change.type === 'put' ? change : undefined);
   const differences: KeyDifference[] = [];
   for (const [path, entry] of next) {
-    const before = copy.get(path);
+    const before = cache.get(path);
     if (before?.revision !== entry?.revision) differences.push([before, entry]);
-    if (entry === undefined) copy.delete(path);
-    else copy.set(path, entry);
+    if (entry === undefined) cache.delete(path);
+    else cache.set(path, entry);
   }
   return differences;
 }

@@ -5,13 +5,13 @@ import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/answers.js';
 
 /** Reads and changes the set of voters, either directly or through the console. */
-export interface ShownVoters {
+export interface VoterAdmin {
   voters(): Promise<ReadonlyMap<string, Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'> | Error>>;
   changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
 }
 
 /** `scalebus registry voters status`. Fails if there is no leader. */
-export async function showVoters({ print }: CommandRuntime, voters: ShownVoters): Promise<void> {
+export async function showVoters({ print }: CommandRuntime, voters: VoterAdmin): Promise<void> {
   let hasLeader = false;
   for (const [address, status] of await voters.voters()) {
     if (status instanceof Error) {
@@ -33,13 +33,13 @@ export async function showVoters({ print }: CommandRuntime, voters: ShownVoters)
 /** `scalebus registry voters add` and `remove`. */
 export async function changeVoters(
   work: CommandRuntime,
-  voters: ShownVoters,
+  voters: VoterAdmin,
   change: 'add' | 'remove',
-  text: string,
+  addressArgument: string,
 ): Promise<void> {
-  const found = findAddress(text);
+  const found = findAddress(addressArgument);
   if (found === undefined) {
-    throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(text)}; expected HOST:PORT`);
+    throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(addressArgument)}; expected HOST:PORT`);
   }
   const address = addressToText(found);
   const before = [...(await voters.voters()).keys()];

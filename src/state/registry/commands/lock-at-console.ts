@@ -3,12 +3,12 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { NodeCommandRuntime } from '../../../host/commands/command.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { LockState, LockTicket } from '../client/lent-locks.js';
+import type { LockState, LockHandle } from '../client/lent-locks.js';
 import { TimedSession } from '../client/timed-session.js';
 import type { CommandLock, LockSource } from './run-locked.js';
 
 /** Interval at which a waiting command polls whether it has acquired the lock. */
-const waitingPeriodMs = 250;
+const pollIntervalMs = 250;
 
 /** A real clock rather than an injected one, because the console measures sessions in real time. */
 const clock = new NodeClock();
@@ -21,21 +21,26 @@ export function lockAtConsole(work: NodeCommandRuntime, sessionMs: number): Lock
   return { lock: (name, { waitMs }) => acquire(work, name, sessionMs, waitMs) };
 }
 
-async function acquire(work: NodeCommandRuntime, name: string, wantedMs: number, waitMs: number): Promise<CommandLock> {
+async function acquire(
+  work: NodeCommandRuntime,
+  name: string,
+  requestedSessionMs: number,
+  waitMs: number,
+): Promise<CommandLock> {
   const { signal } = work.terminal;
   const sentAt = clock.now();
-  const { session: id, sessionMs } = await work.requestConsole<LockTicket & { readonly sessionMs: number }>(
+  const { session: id, sessionMs } = await work.requestConsole<LockHandle & { readonly sessionMs: number }>(
     'registry/lock',
-    { name, sessionMs: wantedMs },
+    { name, sessionMs: requestedSessionMs },
   );
-  const ticket = { name, session: id };
+  const lockRef = { name, session: id };
   const session = new TimedSession(clock, { id, sessionMs }, sentAt);
-  const release = (): Promise<void> => leave(work, ticket, session);
+  const release = (): Promise<void> => leave(work, lockRef, session);
   try {
     for (;;) {
-      const { token } = await renew(work, ticket, session);
+      const { token } = await renew(work, lockRef, session);
       if (token !== undefined && session.isValid) {
-        void keepRenewing(work, ticket, session);
+        void keepRenewing(work, lockRef, session);
         return {
           token,
           lost: session.lost,
@@ -49,7 +54,7 @@ async function acquire(work: NodeCommandRuntime, name: string, wantedMs: number,
       if (clock.now() - sentAt >= waitMs) {
         throw new ClusterError('deadline-exceeded', `lock ${name} was not free within ${waitMs} ms`, { ran: false });
       }
-      await unlessAborted(sleep(holdProcess(clock), Math.min(waitingPeriodMs, sessionMs / 5)), signal);
+      await unlessAborted(sleep(holdProcess(clock), Math.min(pollIntervalMs, sessionMs / 5)), signal);
     }
   } catch (error) {
     await release();
@@ -57,11 +62,11 @@ async function acquire(work: NodeCommandRuntime, name: string, wantedMs: number,
   }
 }
 
-async function keepRenewing(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<void> {
+async function keepRenewing(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
   for (;;) {
     await sleep(clock, session.sessionMs / 5);
     if (!session.isValid) return;
-    await renew(work, ticket, session);
+    await renew(work, lockRef, session);
   }
 }
 
@@ -69,23 +74,23 @@ async function keepRenewing(work: NodeCommandRuntime, ticket: LockTicket, sessio
  * Renews the session, and never rejects. If the console refuses the renewal, the session ends immediately. After any
  * other error it is left to time out.
  */
-async function renew(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<LockState> {
+async function renew(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<LockState> {
   const sentAt = clock.now();
   try {
-    const state = await work.requestConsole<LockState>('registry/lock/renew', ticket, { outlastsInterrupt: true });
+    const state = await work.requestConsole<LockState>('registry/lock/renew', lockRef, { outlastsInterrupt: true });
     session.renewed(sentAt);
     return state;
   } catch (error) {
     const code = readField(error, 'code');
     if (code === 'not-found' || code === 'unauthorized') session.end(error);
-    else if (session.isValid) work.terminal.note(`lock ${ticket.name} was not renewed: ${errorText(error)}`);
+    else if (session.isValid) work.terminal.note(`lock ${lockRef.name} was not renewed: ${errorText(error)}`);
     return {};
   }
 }
 
-async function leave(work: NodeCommandRuntime, ticket: LockTicket, session: TimedSession): Promise<void> {
+async function leave(work: NodeCommandRuntime, lockRef: LockHandle, session: TimedSession): Promise<void> {
   session.end();
   await work
-    .requestConsole('registry/unlock', ticket, { outlastsInterrupt: true })
-    .catch((error: unknown) => work.terminal.note(`lock ${ticket.name} ends with its session: ${errorText(error)}`));
+    .requestConsole('registry/unlock', lockRef, { outlastsInterrupt: true })
+    .catch((error: unknown) => work.terminal.note(`lock ${lockRef.name} ends with its session: ${errorText(error)}`));
 }

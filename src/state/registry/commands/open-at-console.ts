@@ -5,10 +5,10 @@ import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
 import type { RegistryEntry, RegistryListing } from '../api/registry-backend.js';
 import type { CopySource } from '../client/copy-registry.js';
 import type { VoterStatus } from '../machine/answers.js';
-import type { ShownVoters } from './change-voters.js';
+import type { VoterAdmin } from './change-voters.js';
 
 /** The registry operations that are also available through the console's HTTP API. */
-export interface RegistryBasics extends ShownVoters {
+export interface RegistryBasics extends VoterAdmin {
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'> & {
     list(path: string, options: RegistryReadOptions): Promise<{ readonly entries: readonly RegistryEntry[] }>;
   };

@@ -22,7 +22,7 @@ import { runLocked } from './run-locked.js';
 import { escapeControls } from '../../../base/log-text.js';
 
 /** Where to find a registry: the address of a node that knows its voters, or a config file for an external store. */
-export type RegistryPlace = { readonly address: string } | { readonly file: string };
+export type RegistryLocation = { readonly address: string } | { readonly file: string };
 
 /** A connection to a registry. */
 export interface OpenRegistry extends Voters {
@@ -32,7 +32,7 @@ export interface OpenRegistry extends Voters {
 /** Connects to a registry, runs `use`, and disconnects. */
 export type WithRegistry = (
   work: CommandRuntime,
-  target: RegistryPlace & {
+  target: RegistryLocation & {
     readonly key?: string | undefined;
     readonly timeoutMs?: number;
     readonly sessionMs?: number;
@@ -47,7 +47,7 @@ type Change = readonly [action: string, subject: string];
 const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
 const stale = flag('--stale', 'accept a stale response, which needs no majority', toggle);
 const aboutRevision = 'only if the key has this revision';
-const shownCharacters = 100;
+const valueCharactersMax = 100;
 
 /**
  * Creates the `scalebus registry` commands. The CLI injects `withRegistry`, because a guest of the voters is
@@ -57,12 +57,12 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
   /** Changes are reported to the node's audit log, unless a config file names the registry and no node is involved. */
   const use: Use = (work, flags, run, change) => {
     const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
-    const runAt = (place: RegistryPlace): Promise<void> =>
-      withRegistry(work, { ...place, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
+    const runAt = (location: RegistryLocation): Promise<void> =>
+      withRegistry(work, { ...location, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
     if (path !== undefined) return runAt({ file: path });
     return work.connect((connected) => {
-      const place = { address: connected.guest.host.address };
-      return change === undefined ? runAt(place) : reportChange(connected, change, () => runAt(place));
+      const location = { address: connected.guest.host.address };
+      return change === undefined ? runAt(location) : reportChange(connected, change, () => runAt(location));
     });
   };
   const useBasics: Use<RegistryBasics> = async (work, flags, run, change) => {
@@ -87,7 +87,7 @@ type Use<Open = OpenRegistry> = (
   change?: Change,
 ) => Promise<void>;
 
-function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] {
+function keyCommands(use: Use<RegistryBasics>, useFullRegistry: Use): readonly Entry[] {
   return [
     defineNodeCommand({
       usage: 'registry ls [path]',
@@ -144,14 +144,14 @@ function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] 
         if (isAtConsole(work, flags)) {
           const events = watchAtConsole(work, withoutLastSlash(path), flags.afterRevision);
           for await (const event of events) work.print(event, eventToLines(event));
-        } else await useWhole(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags)));
+        } else await useFullRegistry(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags)));
       },
     }),
   ];
 }
 
 function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Entry[] {
-  const place = having(anyText, { required: true });
+  const location = having(anyText, { required: true });
   return [
     defineNodeCommand({
       usage: 'registry lock <name> <command...>',
@@ -178,7 +178,7 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
           '--from <PLACE>',
           'a YAML file with a registry block, or HOST:PORT of a voter; the registry of the cluster by default',
         ),
-        to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', place),
+        to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', location),
         follow: flag('--follow', 'copy later changes too, until Ctrl-C', toggle),
         overwrite: flag('--overwrite', 'replace all keys of a target that is not empty', toggle),
         resetTokens: flag('--reset-tokens', 'do not keep fencing tokens growing', toggle),
@@ -190,8 +190,9 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
         const options = { ...rest, ...until, clock: new NodeClock(), report: (line: string) => terminal.line(line) };
         const { key } = work;
         const copy = (source: CopySource): Promise<void> =>
-          withRegistry(work, { ...toPlace(to), key }, (target) => copyRegistry(source, target.registry, options));
-        if (from !== undefined) return withRegistry(work, { ...toPlace(from), key }, ({ registry }) => copy(registry));
+          withRegistry(work, { ...toLocation(to), key }, (target) => copyRegistry(source, target.registry, options));
+        if (from !== undefined)
+          return withRegistry(work, { ...toLocation(from), key }, ({ registry }) => copy(registry));
         return isAtConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
       },
     }),
@@ -264,7 +265,7 @@ function toOptions<Given extends Flags>({ file: _file, ...options }: Given): Omi
   return options;
 }
 
-function toPlace(text: string): RegistryPlace {
+function toLocation(text: string): RegistryLocation {
   return /:\d+$/.test(text) ? { address: text } : { file: text };
 }
 
@@ -274,7 +275,7 @@ function withoutLastSlash(path: string): string {
 
 /** Formats an entry for the terminal. The value is truncated, and its control characters are escaped. */
 function entryToLine({ path, value, revision, session }: RegistryEntry): string {
-  const shown = escapeControls(value.slice(0, shownCharacters)) + (value.length > shownCharacters ? '…' : '');
+  const shown = escapeControls(value.slice(0, valueCharactersMax)) + (value.length > valueCharactersMax ? '…' : '');
   return `${path} = ${shown}  (revision ${revision}${session === undefined ? '' : ', ephemeral'})`;
 }
 

@@ -21,7 +21,7 @@ export interface LockSource {
   lock(name: string, options: { readonly signal: AbortSignal; readonly waitMs: number }): Promise<CommandLock>;
 }
 
-const hasGroups = process.platform !== 'win32';
+const hasProcessGroups = process.platform !== 'win32';
 
 /** `scalebus registry lock`: runs a command while the lock is held, and terminates it if the lock is lost. */
 export async function runLocked(terminal: Terminal, registry: LockSource, input: LockInput): Promise<void> {
@@ -44,17 +44,17 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   const { clock } = terminal;
   const env = { ...terminal.env, SCALEBUS_LOCK_TOKEN: String(lock.token) };
   // The command gets its own process group, so that signals also reach its children.
-  const child = spawn(command, args, { env, stdio: 'inherit', detached: hasGroups });
-  const guard = startGuard(child, (error) =>
+  const child = spawn(command, args, { env, stdio: 'inherit', detached: hasProcessGroups });
+  const watchdog = startWatchdog(child, (error) =>
     terminal.note(`the command outlives a kill of this process: ${error.message}`),
   );
   const listeners = [onAbort(terminal.signal, () => signalAll(child, 'SIGTERM'))];
-  const end = (): void => {
+  const terminate = (): void => {
     signalAll(child, 'SIGTERM');
     // `lost` fires a fifth of the session timeout before another process can get the lock. Kill halfway through.
     listeners.push(clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalAll(child, 'SIGKILL')));
   };
-  listeners.push(onAbort(lock.lost, end));
+  listeners.push(onAbort(lock.lost, terminate));
   try {
     return await new Promise((resolve, reject) => {
       child.once('error', (cause) =>
@@ -65,7 +65,7 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   } finally {
     for (const unlisten of listeners) unlisten();
     if (!lock.isHeld || terminal.signal.aborted) signalAll(child, 'SIGKILL');
-    guard?.kill();
+    watchdog?.kill();
   }
 }
 
@@ -73,8 +73,8 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
  * Starts a watchdog shell that kills the command's process group when the shell's stdin closes. This covers `kill -9`
  * of this process, which then cannot clean up.
  */
-function startGuard({ pid }: ChildProcess, onError: (error: Error) => void): ChildProcess | undefined {
-  if (!hasGroups || pid === undefined) return undefined;
+function startWatchdog({ pid }: ChildProcess, onError: (error: Error) => void): ChildProcess | undefined {
+  if (!hasProcessGroups || pid === undefined) return undefined;
   const script = `read line; kill -s KILL -- -${pid}`;
   return spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true }).once(
     'error',
@@ -85,7 +85,7 @@ function startGuard({ pid }: ChildProcess, onError: (error: Error) => void): Chi
 function signalAll({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {
-    process.kill(hasGroups ? -pid : pid, signal);
+    process.kill(hasProcessGroups ? -pid : pid, signal);
   } catch (error) {
     // ESRCH means that all processes have already exited.
     if (readField(error, 'code') !== 'ESRCH') throw error;

@@ -1,18 +1,18 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
-import { askStatus } from './ask-status.js';
+import { fetchStatus } from './ask-status.js';
 import type { VoterDeps } from './voter-deps.js';
 
 /**
  * Only dials that begin this soon after startup delay the node's readiness. A later dial would mark a node as not ready
  * while it is already serving.
  */
-const waitingMs = 10_000;
+const startupWindowMs = 10_000;
 /**
  * How long after startup an unresponsive address is redialed. After a restart, a host name may still resolve to the
  * previous machine for a while.
  */
-const redialingMs = 60_000;
+const redialWindowMs = 60_000;
 const redialMs = 2000;
 
 /**
@@ -52,8 +52,8 @@ export class AddressOwners {
       const member = members.find((one) => one.address === address);
       this.#nodes.set(address, member?.name);
       if (member !== undefined) continue;
-      if (this.#deps.clock.now() - this.#startedAt < waitingMs) this.#awaited.add(address);
-      void this.#ask(address);
+      if (this.#deps.clock.now() - this.#startedAt < startupWindowMs) this.#awaited.add(address);
+      void this.#resolve(address);
     }
   }
 
@@ -62,18 +62,18 @@ export class AddressOwners {
     for (const cancel of this.#redials.values()) cancel();
   }
 
-  async #ask(address: string): Promise<void> {
+  async #resolve(address: string): Promise<void> {
     const { clock } = this.#deps;
-    const status = await askStatus(this.#deps, address);
+    const status = await fetchStatus(this.#deps, address);
     this.#awaited.delete(address);
     this.#redials.get(address)?.();
     this.#redials.delete(address);
     if (this.#isStopped || !this.#nodes.has(address)) return;
     if (!(status instanceof ClusterError)) this.#nodes.set(address, status.node);
-    else if (status.code !== 'name-taken' && clock.now() - this.#startedAt < redialingMs) {
+    else if (status.code !== 'name-taken' && clock.now() - this.#startedAt < redialWindowMs) {
       this.#redials.set(
         address,
-        clock.setTimer(after(clock.now(), redialMs), () => void this.#ask(address)),
+        clock.setTimer(after(clock.now(), redialMs), () => void this.#resolve(address)),
       );
     }
   }

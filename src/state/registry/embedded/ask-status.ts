@@ -1,42 +1,42 @@
 import { after, type Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
-import { decodeAnswers, type VoterStatus } from '../machine/answers.js';
+import { decodeResponses, type VoterStatus } from '../machine/answers.js';
 import { encodeQueries } from '../machine/requests.js';
 import type { DialChannel } from './channel.js';
 
-const answerMs = 3000;
+const responseTimeoutMs = 3000;
 const redialMs = 100;
 
 /**
  * Sends one `status` or `enlist` query to the node at `address`, over a dedicated channel. Resolves with the status, or
  * with the error if there is none.
  */
-export function askStatus(
+export function fetchStatus(
   { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },
   address: string,
   type: 'status' | 'enlist' = 'status',
 ): Promise<VoterStatus | ClusterError> {
   return new Promise((resolve) => {
     let endAttempt: (() => void) | undefined;
-    const end = (result: VoterStatus | ClusterError): void => {
+    const finish = (result: VoterStatus | ClusterError): void => {
       cancel();
       endAttempt?.();
       resolve(result);
     };
-    const cancel = clock.setTimer(after(clock.now(), answerMs), () => {
-      end(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
+    const cancel = clock.setTimer(after(clock.now(), responseTimeoutMs), () => {
+      finish(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
     });
     const attempt = (): void => {
       const channel = dial(address, {
         message: (bytes) => {
-          const [answer] = decodeAnswers(bytes) ?? [];
-          if (answer?.type === 'status') end(answer.status);
-          else if (answer?.type === 'error') end(new ClusterError(answer.code, answer.message));
+          const [response] = decodeResponses(bytes) ?? [];
+          if (response?.type === 'status') finish(response.status);
+          else if (response?.type === 'error') finish(new ClusterError(response.code, response.message));
         },
         closed: (error) => {
           // A node closes incoming channels until it has loaded the registry module, so dial again.
           if (error === undefined) endAttempt = clock.setTimer(after(clock.now(), redialMs), attempt);
-          else end(error);
+          else finish(error);
         },
       });
       endAttempt = () => channel.close();
@@ -46,33 +46,35 @@ export function askStatus(
   });
 }
 
-/** Repeats `askStatus` while it times out, until `timeoutMs` has passed. Any other error is returned immediately. */
+/** Repeats `fetchStatus` while it times out, until `timeoutMs` has passed. Any other error is returned immediately. */
 export async function awaitStatus(
-  links: Parameters<typeof askStatus>[0],
+  links: Parameters<typeof fetchStatus>[0],
   address: string,
   timeoutMs: number,
 ): Promise<VoterStatus | ClusterError> {
   const { clock } = links;
   const endAt = after(clock.now(), timeoutMs);
   for (;;) {
-    const silentAt = after(clock.now(), answerMs);
-    const status = await askStatus(links, address);
+    const silentAt = after(clock.now(), responseTimeoutMs);
+    const status = await fetchStatus(links, address);
     if (!(status instanceof ClusterError) || clock.now() < silentAt || clock.now() >= endAt) return status;
   }
 }
 
 /** Fetches the status of all voters. The voter list is taken from the `known` node with the highest commit index. */
-export async function askVoters(
-  links: Parameters<typeof askStatus>[0],
+export async function fetchVoterStatuses(
+  links: Parameters<typeof fetchStatus>[0],
   known: readonly string[],
 ): Promise<ReadonlyMap<string, VoterStatus | ClusterError>> {
-  const answers = new Map<string, VoterStatus | ClusterError>();
-  const ask = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
-    const answer = answers.get(address) ?? (await askStatus(links, address));
-    answers.set(address, answer);
-    return [address, answer];
+  const responses = new Map<string, VoterStatus | ClusterError>();
+  const fetchOne = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
+    const response = responses.get(address) ?? (await fetchStatus(links, address));
+    responses.set(address, response);
+    return [address, response];
   };
-  const statuses = (await Promise.all(known.map(ask))).flatMap(([, one]) => (one instanceof ClusterError ? [] : one));
+  const statuses = (await Promise.all(known.map(fetchOne))).flatMap(([, one]) =>
+    one instanceof ClusterError ? [] : one,
+  );
   const [newest] = statuses.toSorted((left, right) => right.index - left.index);
-  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(ask)));
+  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(fetchOne)));
 }

@@ -2,14 +2,14 @@ import { ByteWriter } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { type ClusterError, withoutCode } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import { type Answer, writeAnswer } from '../machine/answers.js';
+import { type VoterResponse, writeResponse } from '../machine/answers.js';
 import type { KeyStore } from '../machine/key-store.js';
 import type { Query } from '../machine/requests.js';
 import type { RegistryListing } from '../api/registry-backend.js';
 import type { Channel } from './channel.js';
 
 /** Size at which buffered responses are sent without waiting for the end of the turn. */
-const messageBytes = 0x4_0000;
+const flushBytes = 0x4_0000;
 const followsMax = 100_000;
 /**
  * Number of revisions between progress reports. They keep the watch of a quiet path at a recent revision, from which it
@@ -27,7 +27,7 @@ export class Caller {
   readonly #follows = new Map<number, Unlisten>();
   #writer: ByteWriter | undefined;
   /** Revision of the last progress report. */
-  #progress = 0;
+  #reportedRevision = 0;
   #isClosed = false;
 
   constructor(channel: Channel, clock: Clock) {
@@ -35,12 +35,12 @@ export class Caller {
     this.#clock = clock;
   }
 
-  respond(answer: Answer): void {
+  respond(response: VoterResponse): void {
     if (this.#isClosed) return;
     if (this.#writer === undefined) this.#clock.afterTurn(() => this.flush());
     this.#writer ??= new ByteWriter();
-    writeAnswer(this.#writer, answer);
-    if (this.#writer.length >= messageBytes) this.flush();
+    writeResponse(this.#writer, response);
+    if (this.#writer.length >= flushBytes) this.flush();
   }
 
   result(id: number, value: number, listing?: RegistryListing): void {
@@ -94,8 +94,8 @@ export class Caller {
   }
 
   reportProgress(revision: number): void {
-    if (revision - this.#progress < progressRevisions) return;
-    this.#progress = revision;
+    if (revision - this.#reportedRevision < progressRevisions) return;
+    this.#reportedRevision = revision;
     for (const id of this.#follows.keys()) this.respond({ type: 'changes', id, revision, changes: [] });
   }
 

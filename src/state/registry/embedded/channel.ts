@@ -26,7 +26,7 @@ export type AcceptChannel = (channel: Channel) => ChannelListener;
 /** Opens an in-memory channel to the voter in this process. */
 export function openLocalChannel(clock: Clock, accept: AcceptChannel, near: ChannelListener): Channel {
   const closed = new Set<'near' | 'far'>();
-  const end = (own: 'near' | 'far', other: 'near' | 'far'): Channel => {
+  const createSide = (own: 'near' | 'far', other: 'near' | 'far'): Channel => {
     const deliver = (run: (listener: ChannelListener) => void): void => {
       if (!closed.has(own)) clock.afterTurn(() => (closed.has(other) ? undefined : run(listeners[other])));
     };
@@ -38,6 +38,6 @@ export function openLocalChannel(clock: Clock, accept: AcceptChannel, near: Chan
       },
     };
   };
-  const listeners = { near, far: accept(end('far', 'near')) };
-  return end('near', 'far');
+  const listeners = { near, far: accept(createSide('far', 'near')) };
+  return createSide('near', 'far');
 }

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.js';
-import { type Answer, decodeAnswers, type VoterStatus } from '../machine/answers.js';
+import { type VoterResponse, decodeResponses, type VoterStatus } from '../machine/answers.js';
 import { encodeQueries } from '../machine/requests.js';
 import type { Channel, DialChannel } from './channel.js';
 
@@ -11,7 +11,7 @@ export interface FinderDeps {
 }
 
 export interface FinderListener {
-  responded(answer: Exclude<Answer, { type: 'status' }>): void;
+  responded(response: Exclude<VoterResponse, { type: 'status' }>): void;
   /** The leader has changed or was lost. Requests sent to the old leader will get no response. */
   leaderChanged(): void;
 }
@@ -69,7 +69,7 @@ export class LeaderFinder {
    * When the search for a leader began, or `undefined` while the leader responds. For the first search it is set in the
    * future, as a grace period.
    */
-  #troubleSince: number | undefined;
+  #searchingSince: number | undefined;
 
   constructor(deps: FinderDeps, listener: FinderListener) {
     this.#deps = deps;
@@ -95,32 +95,32 @@ export class LeaderFinder {
   }
 
   get isSearching(): boolean {
-    return this.#troubleSince !== undefined;
+    return this.#searchingSince !== undefined;
   }
 
   /** Whether no leader has responded for longer than an election normally takes. */
   get isOverdue(): boolean {
-    return this.#troubleMs >= electionMsMax;
+    return this.#searchMs >= electionMsMax;
   }
 
   /** Whether a leader is unlikely to appear soon, so that calls should fail immediately. */
   get isOutage(): boolean {
-    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.reachesMajority);
+    return this.isOverdue && (this.#searchMs >= slowElectionMsMax || !this.reachesMajority);
   }
 
-  get #troubleMs(): number {
-    return this.#troubleSince === undefined ? 0 : this.#deps.clock.now() - this.#troubleSince;
+  get #searchMs(): number {
+    return this.#searchingSince === undefined ? 0 : this.#deps.clock.now() - this.#searchingSince;
   }
 
   /** Whether a majority of the voters responds. It counts ids, because a voter may have several addresses. */
   get reachesMajority(): boolean {
-    const heard = new Set<string>();
+    const responding = new Set<string>();
     for (const contact of this.#contacts.values()) {
       const { status } = contact;
       if (status === undefined || status.role === 'client' || status.role === 'standby') continue;
-      if (this.#silentMs(contact) < electionMsMax) heard.add(status.voter);
+      if (this.#silentMs(contact) < electionMsMax) responding.add(status.voter);
     }
-    return heard.size > (this.#newest?.voters.length ?? Infinity) / 2;
+    return responding.size > (this.#newest?.voters.length ?? Infinity) / 2;
   }
 
   /** Returns the channel for stale reads: that of the responsive voter with the highest commit index. */
@@ -140,27 +140,27 @@ export class LeaderFinder {
    */
   tick(lateMs: number): void {
     const now = this.#deps.clock.now();
-    if (this.#troubleSince !== undefined && now - lateMs - this.#troubleSince < electionMsMax) {
-      this.#troubleSince += lateMs;
+    if (this.#searchingSince !== undefined && now - lateMs - this.#searchingSince < electionMsMax) {
+      this.#searchingSince += lateMs;
     }
     for (const contact of this.#contacts.values()) {
       if (contact.silentSince !== undefined) contact.silentSince = Math.min(now, contact.silentSince + lateMs);
       if (this.#silentMs(contact) >= redialMs) this.#drop(contact);
     }
-    this.#askVoters(now);
+    this.#pollVoters(now);
   }
 
-  #askVoters(now: number): void {
+  #pollVoters(now: number): void {
     const leader = this.#leader;
     if (leader !== undefined && this.#silentMs(leader) < suspectMs) {
-      if (now - leader.askedAt >= pingMs) this.#ask(leader);
+      if (now - leader.askedAt >= pingMs) this.#queryStatus(leader);
       for (const contact of this.#contacts.values()) if (contact !== leader) this.#drop(contact);
       return;
     }
     for (const address of this.addresses) {
       // The first search gets extra time, because the voters may also be starting.
-      this.#troubleSince ??= leader?.silentSince ?? now + electionMsMax;
-      this.#ask(this.#contacts.get(address) ?? this.#dial(address));
+      this.#searchingSince ??= leader?.silentSince ?? now + electionMsMax;
+      this.#queryStatus(this.#contacts.get(address) ?? this.#dial(address));
     }
   }
 
@@ -174,7 +174,7 @@ export class LeaderFinder {
     return silentSince === undefined ? 0 : this.#deps.clock.now() - silentSince;
   }
 
-  #ask(contact: Contact): void {
+  #queryStatus(contact: Contact): void {
     if (contact.silentSince !== undefined) return;
     contact.askedAt = this.#deps.clock.now();
     contact.silentSince = contact.askedAt;
@@ -192,16 +192,16 @@ export class LeaderFinder {
   }
 
   #onMessage(contact: Contact, bytes: Uint8Array): void {
-    const answers = decodeAnswers(bytes);
-    if (answers === undefined) this.#drop(contact);
+    const responses = decodeResponses(bytes);
+    if (responses === undefined) this.#drop(contact);
     contact.silentSince = undefined;
-    for (const answer of answers ?? []) {
+    for (const response of responses ?? []) {
       if (this.#contacts.get(contact.address) !== contact) return;
-      if (answer.type === 'status') this.#onStatus(contact, answer.status);
-      else if (answer.type === 'error' && answer.id === 0) contact.fault = answer.message;
-      else this.#listener.responded(answer);
+      if (response.type === 'status') this.#onStatus(contact, response.status);
+      else if (response.type === 'error' && response.id === 0) contact.fault = response.message;
+      else this.#listener.responded(response);
     }
-    if (contact === this.#leader) this.#troubleSince = undefined;
+    if (contact === this.#leader) this.#searchingSince = undefined;
   }
 
   #onStatus(contact: Contact, status: VoterStatus): void {
@@ -216,7 +216,7 @@ export class LeaderFinder {
     } else if (leads && status.term > oldTerm) {
       if (old !== undefined) this.#drop(old);
       this.#leader = contact;
-      this.#troubleSince = undefined;
+      this.#searchingSince = undefined;
       this.#listener.leaderChanged();
     }
   }
@@ -226,7 +226,7 @@ export class LeaderFinder {
     this.#contacts.delete(contact.address);
     if (contact !== this.#leader) return;
     this.#leader = undefined;
-    this.#troubleSince ??= this.#deps.clock.now() - isolatedMs;
+    this.#searchingSince ??= this.#deps.clock.now() - isolatedMs;
     this.#listener.leaderChanged();
   }
 }

@@ -46,7 +46,7 @@ export class LeaderService {
     if (proposed === undefined) return false;
     const [caller, batch] = proposed;
     this.#proposed.delete(index);
-    this.#state.apply(index, batch, (command, outcome) => this.#report(caller, command, outcome));
+    this.#state.apply(index, batch, (command, outcome) => this.#sendOutcome(caller, command, outcome));
     caller.flush();
     return true;
   }
@@ -65,13 +65,13 @@ export class LeaderService {
     if (read === undefined) return;
     const [caller, queries] = read;
     this.#reads.delete(readId);
-    for (const query of queries) this.#answer(caller, query);
+    for (const query of queries) this.#serveQuery(caller, query);
     caller.flush();
   }
 
   tick(): void {
-    const ended = this.#deadlines.check(this.#deps.clock.now());
-    const commands = ended.map((session): Command => ({ type: 'close', id: 0, session }));
+    const expired = this.#deadlines.check(this.#deps.clock.now());
+    const commands = expired.map((session): Command => ({ type: 'close', id: 0, session }));
     // If the proposal is refused, the next tick retries it.
     for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
       this.#machine.propose(bytes);
@@ -79,7 +79,7 @@ export class LeaderService {
     this.changes.tick();
   }
 
-  #answer(caller: Caller, query: Query): void {
+  #serveQuery(caller: Caller, query: Query): void {
     const { type, id, subject } = query;
     if (type === 'get' || type === 'list') caller.read(query, this.#state.store);
     else if (type === 'renew') caller.result(id, this.#deadlines.renew(subject, this.#deps.clock.now()) ? 1 : 0);
@@ -88,7 +88,7 @@ export class LeaderService {
     else if (type === 'add' || type === 'remove') this.changes.request(caller, query);
   }
 
-  #report(caller: Caller, command: Command, outcome: Outcome): void {
+  #sendOutcome(caller: Caller, command: Command, outcome: Outcome): void {
     const listPath = command.type === 'commit' ? command.listPath : undefined;
     if (typeof outcome === 'string') caller.fail(command.id, refusals[outcome]);
     else caller.result(command.id, outcome, listPath === undefined ? undefined : this.#state.store.list(listPath));

@@ -5,7 +5,7 @@ import type { PayloadView } from '../../../base/payload-view.js';
 import type { IncomingStream, Link, Stream, StreamSink } from '../../../cluster/link/api.js';
 import type { AcceptChannel, Channel, ChannelListener, DialChannel } from './channel.js';
 
-const partBytes = 0x10_0000;
+const chunkBytes = 0x10_0000;
 /** Metadata that marks each chunk of a message except the last. */
 const moreFollows = Uint8Array.of(1);
 const creditWindow = 1024;
@@ -41,10 +41,10 @@ class LinkChannel implements Channel, StreamSink {
   /** The link, if this side dialed it. It is closed with the channel. */
   #ownLink: Link | undefined;
   #isOpen = true;
-  #queue: (readonly [metadata: Uint8Array, part: Uint8Array])[] = [];
+  #queue: (readonly [metadata: Uint8Array, chunk: Uint8Array])[] = [];
   #queuedBytes = 0;
   /** The chunks received so far of an incomplete message. */
-  #parts: ByteWriter | undefined;
+  #chunks: ByteWriter | undefined;
   #received = 0;
 
   constructor(clock: Clock, accept: AcceptChannel, stream?: Stream) {
@@ -63,9 +63,9 @@ class LinkChannel implements Channel, StreamSink {
 
   send(message: Uint8Array): void {
     if (!this.#isOpen) return;
-    for (let at = 0; at < message.length; at += partBytes) {
-      const part = message.length <= partBytes ? message : message.subarray(at, at + partBytes);
-      this.#queue.push([at + partBytes < message.length ? moreFollows : emptyBytes, part]);
+    for (let at = 0; at < message.length; at += chunkBytes) {
+      const chunk = message.length <= chunkBytes ? message : message.subarray(at, at + chunkBytes);
+      this.#queue.push([at + chunkBytes < message.length ? moreFollows : emptyBytes, chunk]);
     }
     this.#queuedBytes += message.length;
     this.onCredit();
@@ -96,15 +96,15 @@ class LinkChannel implements Channel, StreamSink {
     this.#received += 1;
     if (this.#received % (creditWindow / 2) === 0) this.#stream?.request(creditWindow / 2);
     const isLast = payload.metadataLength === 0;
-    if (isLast && this.#parts === undefined) {
+    if (isLast && this.#chunks === undefined) {
       this.#listener?.message(new Uint8Array(payload.data()));
       return;
     }
-    const parts = this.#parts ?? new ByteWriter();
-    parts.bytes(payload.data());
-    this.#parts = isLast ? undefined : parts;
-    if (parts.length > bytesMax) this.fail();
-    else if (isLast) this.#listener?.message(parts.take());
+    const chunks = this.#chunks ?? new ByteWriter();
+    chunks.bytes(payload.data());
+    this.#chunks = isLast ? undefined : chunks;
+    if (chunks.length > bytesMax) this.fail();
+    else if (isLast) this.#listener?.message(chunks.take());
   }
 
   onCredit(): void {

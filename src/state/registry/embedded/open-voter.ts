@@ -35,7 +35,7 @@ export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
     // An earlier recovery may have crashed after it created this log.
     if ((await storage.logs.list()).includes(logName(generation))) await storage.logs.remove(logName(generation));
     const disk = new LogDisk(await openLog(storage, generation, 'refuse'), storage.state, generation);
-    return begin(data, disk).catch(async (failure: unknown) => {
+    return persistOnStart(data, disk).catch(async (failure: unknown) => {
       await Promise.allSettled([disk.close()]);
       throw failure;
     });
@@ -67,7 +67,7 @@ export async function replaceVoter(storage: NodeStorage, data: VoterData | undef
   if (data === undefined) return;
   const disk = new LogDisk(await openLog(storage, 0, 'refuse'), state, 0);
   try {
-    await begin(data, disk);
+    await persistOnStart(data, disk);
   } finally {
     await disk.close();
   }
@@ -89,9 +89,9 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
   const log = await openLog(storage, generation, 'refuse');
   try {
     const found = await replayWhole(log, end);
-    if (found !== undefined) refuseMovedCopy(deps, found);
+    if (found !== undefined) rejectCopiedDirectory(deps, found);
     const data = found === undefined ? newVoter(deps) : withOwnAddress(deps, found);
-    return await begin(data, new LogDisk(log, storage.state, generation), end > 0);
+    return await persistOnStart(data, new LogDisk(log, storage.state, generation), end > 0);
   } catch (error) {
     await Promise.allSettled([log.close()]);
     throw error;
@@ -102,7 +102,7 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
  * Writes a checkpoint and the mark before the voter sends any message. Every start does this, because the writes of a
  * killed process may be readable without being synced.
  */
-async function begin(data: VoterData, disk: VoterDisk, hasMark = false): Promise<OpenedVoter> {
+async function persistOnStart(data: VoterData, disk: VoterDisk, hasMark = false): Promise<OpenedVoter> {
   await disk.checkpoint(data);
   await disk.mark(logOf(data).voters.length).catch((error: unknown) => {
     // The log may use the reserved space while the mark may not. The previous mark is still valid.
@@ -113,18 +113,24 @@ async function begin(data: VoterData, disk: VoterDisk, hasMark = false): Promise
 
 async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, error: ClusterError): Promise<VoterData> {
   const { logger, firstVoters, acceptCorruption } = deps;
-  const damage = withoutCode(error.message);
+  const corruption = withoutCode(error.message);
   const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
   if (!isAlone) {
-    logger.error('the data of this voter is damaged, so it joins as a new voter: check the disk', { damage });
+    logger.error('the data of this voter is damaged, so it joins as a new voter: check the disk', {
+      damage: corruption,
+    });
     return newVoter(deps);
   }
   if (!acceptCorruption) {
-    const todo =
+    const advice =
       'Restore the data directory from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
-    throw new ClusterError('damaged', `the data of the only voter is damaged: ${damage}. ${todo}`, { cause: error });
+    throw new ClusterError('damaged', `the data of the only voter is damaged: ${corruption}. ${advice}`, {
+      cause: error,
+    });
   }
-  logger.error('the registry continues with the readable part of its data: confirmed writes may be gone', { damage });
+  logger.error('the registry continues with the readable part of its data: confirmed writes may be gone', {
+    damage: corruption,
+  });
   const log = await openLog(storage, mark.generation, 'skip');
   try {
     return continueAfterLoss(deps, (await replay(log, 'skip')) ?? newVoter(deps));
@@ -137,11 +143,16 @@ function logName(generation: number): string {
   return `registry-${generation}`;
 }
 
-function openLog({ logs }: NodeStorage, generation: number, damage: 'refuse' | 'skip'): Promise<Log> {
-  return logs.open(logName(generation), { damage, durability: 'synced', priority: 'high', fileBytes: 0x100_0000 });
+function openLog({ logs }: NodeStorage, generation: number, corruption: 'refuse' | 'skip'): Promise<Log> {
+  return logs.open(logName(generation), {
+    damage: corruption,
+    durability: 'synced',
+    priority: 'high',
+    fileBytes: 0x100_0000,
+  });
 }
 
-async function replay(log: Log, damage: 'refuse' | 'skip'): Promise<VoterData | undefined> {
+async function replay(log: Log, corruption: 'refuse' | 'skip'): Promise<VoterData | undefined> {
   const records = new VoterReplay();
   const cursor = new RecordCursor();
   const reader = log.read(log.first);
@@ -152,7 +163,7 @@ async function replay(log: Log, damage: 'refuse' | 'skip'): Promise<VoterData | 
       if (batch.kind === 'records') {
         cursor.open(batch);
         while (cursor.move()) records.take(cursor);
-      } else if (damage === 'skip') records.gap();
+      } else if (corruption === 'skip') records.gap();
       else {
         throw new ClusterError(
           'damaged',
@@ -178,15 +189,15 @@ export function logOf({ snapshot, entries }: VoterData): RaftLog {
  * Throws if the data directory was copied from a cluster with other addresses. The copy would dial the original voters,
  * and vote under the id of one of them. Only IP addresses are compared, because host names may be aliases.
  */
-function refuseMovedCopy({ firstVoters, address }: VoterDeps, data: VoterData): void {
+function rejectCopiedDirectory({ firstVoters, address }: VoterDeps, data: VoterData): void {
   const { voters } = logOf(data);
   const stored = voters.map((voter) => voter.address);
   if (firstVoters === 'self' || !firstVoters.includes(address) || stored.length < 2) return;
   if (!voters.some(({ id }) => id === data.id) || stored.some((one) => firstVoters.includes(one))) return;
   if ([...stored, address].some((one) => findIp(findAddress(one)?.host ?? '') === undefined)) return;
   const difference = `this data directory has the voters ${stored.join(', ')}, but the options name ${firstVoters.join(', ')}`;
-  const todo = 'prepare a backup for the new addresses with scalebus restore BACKUP FOLDER --voter NAME=HOST:PORT';
-  throw new ClusterError('invalid-options', `${difference}: ${todo}`);
+  const advice = 'prepare a backup for the new addresses with scalebus restore BACKUP FOLDER --voter NAME=HOST:PORT';
+  throw new ClusterError('invalid-options', `${difference}: ${advice}`);
 }
 
 /**
@@ -220,9 +231,9 @@ function continueAfterLoss(deps: VoterDeps, data: VoterData): VoterData {
 /** Returns the state after applying the whole log, all of which the voter would commit on becoming leader. */
 export function applyAll({ snapshot, entries }: VoterData): ReplicatedState {
   const state = snapshot === undefined ? new ReplicatedState() : ReplicatedState.fromSnapshot(snapshot.data);
-  for (const [place, { kind, data }] of entries.entries()) {
+  for (const [offset, { kind, data }] of entries.entries()) {
     const batch = kind === 'command' ? decodeCommands(data) : undefined;
-    if (batch !== undefined) state.apply((snapshot?.index ?? 0) + place + 1, batch);
+    if (batch !== undefined) state.apply((snapshot?.index ?? 0) + offset + 1, batch);
   }
   return state;
 }

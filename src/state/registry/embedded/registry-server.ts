@@ -4,7 +4,7 @@ import { entryBytesMax, votersMax } from '../machine/raft/raft-entry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
 import { AddressOwners } from './address-owners.js';
-import { askStatus } from './ask-status.js';
+import { fetchStatus } from './ask-status.js';
 import { Caller } from './caller.js';
 import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
 import { openVoter } from './open-voter.js';
@@ -14,16 +14,16 @@ import { probeDisk, readMark } from './voter-disk.js';
 import { VoterDriver } from './voter-driver.js';
 
 const reopenMs = 1000;
-const foundingMs = 200;
+const bootstrapRetryMs = 200;
 /** How long bootstrapping waits before it logs a warning. It is normal for the other voters to start a little later. */
-const foundingQuietMs = 10_000;
+const bootstrapWarningMs = 10_000;
 /** The disk errors after which the voter is reopened, each with advice for the operator. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
   'disk-full': 'free space on its disk, and it resumes automatically',
   'disk-failed': 'check its disk; it resumes automatically when the disk works',
 };
 
-function isDiskFault(error: unknown): error is ClusterError {
+function isDiskError(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code in remedies;
 }
 
@@ -44,7 +44,7 @@ export class RegistryServer {
   malformed = 0;
   readonly #deps: VoterDeps;
   readonly #onChange: (status: VoterStatus) => void;
-  readonly #firstVoters: readonly string[];
+  readonly #initialVoters: readonly string[];
   /**
    * Addresses known to lead to this node. The options may use a host name for it, which is added once a dial shows that
    * it is this node.
@@ -58,10 +58,10 @@ export class RegistryServer {
   #voter: VoterDriver | undefined;
   /** The latest attempt to open the voter. It stays set after success, so that the voter is opened only once. */
   #opening: Promise<VoterDriver> | undefined;
-  #cancelFounding: CancelTimer | undefined;
+  #cancelBootstrap: CancelTimer | undefined;
   #cancelReopening: CancelTimer | undefined;
   /** Why the voter is not voting, and a function that clears the warning raised for it. */
-  #fault: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
+  #failure: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
   #isStopped = false;
   /** Whether this node has, since its start, been in the voter list as the only voter with its address. */
   #hasVoted = false;
@@ -76,7 +76,7 @@ export class RegistryServer {
 
   constructor(deps: VoterDeps, onChange: (status: VoterStatus) => void) {
     this.#onChange = onChange;
-    this.#firstVoters = deps.firstVoters === 'self' ? [deps.address] : deps.firstVoters;
+    this.#initialVoters = deps.firstVoters === 'self' ? [deps.address] : deps.firstVoters;
     this.#ownAddresses = new Set([deps.address]);
     this.dial = (address, listener) => {
       if (this.#ownAddresses.has(address)) {
@@ -112,7 +112,7 @@ export class RegistryServer {
     };
     if (status.role === 'leader' || status.role === 'follower') return status;
     const known = [...status.voters, ...announced()];
-    return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#firstVoters };
+    return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#initialVoters };
   }
 
   /** Whether this node has a data directory, and has not been a voter since its start. */
@@ -126,7 +126,7 @@ export class RegistryServer {
    * agree, because one may be out of date.
    */
   awaitsVote(lists: readonly (readonly string[])[]): boolean {
-    if (!this.mayAwaitVote || this.#fault !== undefined) return false;
+    if (!this.mayAwaitVote || this.#failure !== undefined) return false;
     if (this.#deps.clock.now() < this.#replacedUntil) return true;
     return lists.length > 0 && lists.every((list) => list.some((address) => this.#mayBeOwn(address)));
   }
@@ -141,11 +141,11 @@ export class RegistryServer {
     const wasVoter = storage !== undefined && readMark(storage.state).end > 0;
     try {
       if (wasVoter) await this.#open();
-      if (this.#firstVoters.includes(address)) await this.#beFirstVoter();
+      if (this.#initialVoters.includes(address)) await this.#startInitialVoter();
     } catch (error) {
       // Start without voting, so that the node can still delete data and use the other voters.
-      if (!isDiskFault(error)) throw error;
-      this.#onFault(error);
+      if (!isDiskError(error)) throw error;
+      this.#onFailure(error);
     }
   }
 
@@ -157,7 +157,7 @@ export class RegistryServer {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.owners.stop();
-    this.#cancelFounding?.();
+    this.#cancelBootstrap?.();
     this.#cancelReopening?.();
     await Promise.allSettled([this.#opening]);
     try {
@@ -198,14 +198,14 @@ export class RegistryServer {
       if (this.#voter?.propose(caller, batch, bytes) !== true) this.#sendStatus(caller);
       return true;
     }
-    const queries = decodeQueries(bytes)?.filter((query) => !this.#answerHere(caller, query));
+    const queries = decodeQueries(bytes)?.filter((query) => !this.#serveLocally(caller, query));
     if (queries === undefined) return false;
     if (queries.length > 0 && this.#voter?.read(caller, queries) !== true) this.#sendStatus(caller);
     return true;
   }
 
   /** Serves a query that does not need the leader. Returns false for any other query. */
-  #answerHere(caller: Caller, query: Query): boolean {
+  #serveLocally(caller: Caller, query: Query): boolean {
     const store = this.#voter?.state.store;
     if (query.type === 'status') {
       this.#callers.set(caller, true);
@@ -221,14 +221,14 @@ export class RegistryServer {
   #sendStatus(caller: Caller): void {
     caller.respond({ type: 'status', id: 0, status: this.status });
     // No call has the id 0, so clients of older releases ignore this error.
-    if (this.#fault !== undefined) caller.fail(0, this.#fault.reason);
+    if (this.#failure !== undefined) caller.fail(0, this.#failure.reason);
   }
 
   async #enlist(caller: Caller, id: number): Promise<void> {
     try {
       this.#checkStorage();
       await this.#open();
-      if (this.#fault !== undefined) throw this.#fault.reason;
+      if (this.#failure !== undefined) throw this.#failure.reason;
       this.#sendStatus(caller);
     } catch (error) {
       caller.fail(id, ClusterError.from(error, 'disk-failed'));
@@ -258,37 +258,37 @@ export class RegistryServer {
 
   /** Removes overwritten and deleted values from the voter's disk. Does nothing if this node is not a voter. */
   async eraseHistory(): Promise<void> {
-    if (this.#fault !== undefined) throw this.#fault.reason;
+    if (this.#failure !== undefined) throw this.#failure.reason;
     await this.#voter?.eraseHistory();
   }
 
   async #openVoter(): Promise<VoterDriver> {
     this.#voter = new VoterDriver(this.#deps, await openVoter(this.#deps), {
       changed: () => this.#changed(),
-      failed: (error) => this.#onFault(error),
+      failed: (error) => this.#onFailure(error),
     });
-    if (this.#fault !== undefined) {
+    if (this.#failure !== undefined) {
       this.#deps.logger.info('the disk works, so this node votes in the registry again');
-      this.#fault.clear();
-      this.#fault = undefined;
+      this.#failure.clear();
+      this.#failure = undefined;
     }
     this.#changed();
     return this.#voter;
   }
 
-  #onFault(error: ClusterError): void {
+  #onFailure(error: ClusterError): void {
     const { clock, concerns, logger, nodeName } = this.#deps;
     if (this.#isStopped) return;
     const isFull = error.code === 'disk-full';
     this.#cancelReopening?.();
-    if (isDiskFault(error)) {
+    if (isDiskError(error)) {
       this.#cancelReopening = clock.setTimer(after(clock.now(), reopenMs), () => void this.#reopen());
     }
-    if (this.#fault?.reason.code === error.code) return;
+    if (this.#failure?.reason.code === error.code) return;
     const remedy = remedies[error.code] ?? 'check its disk, and restart it';
     logger.error(`this node no longer votes in the registry: ${remedy}`, { error });
     const message = `node ${nodeName} does not vote, because ${isFull ? 'its disk is full' : `it has failed with ${error.code}`}`;
-    this.#fault = {
+    this.#failure = {
       reason: new ClusterError(error.code, `${message}: ${remedy}`),
       clear: concerns.raise({ check: 'registry', kind: 'stopped', subject: `voter ${nodeName}`, message, remedy }),
     };
@@ -303,7 +303,7 @@ export class RegistryServer {
     const { storage } = this.#deps;
     // An `enlist` request may have reopened the voter in the meantime.
     await Promise.allSettled([this.#opening]);
-    if (this.#isStopped || this.#fault === undefined) return;
+    if (this.#isStopped || this.#failure === undefined) return;
     const opening = (async () => {
       // Probe first, because a checkpoint that fails halfway would use up the little free space.
       if (storage !== undefined) await probeDisk(storage.state);
@@ -317,11 +317,11 @@ export class RegistryServer {
       await opening;
     } catch (error) {
       this.#opening = stopped;
-      this.#onFault(ClusterError.from(error, 'disk-failed'));
+      this.#onFailure(ClusterError.from(error, 'disk-failed'));
       return;
     }
-    this.#cancelFounding?.();
-    if (this.#voter !== undefined) this.#foundIfFirst(this.#voter);
+    this.#cancelBootstrap?.();
+    if (this.#voter !== undefined) this.#bootstrapIfFirst(this.#voter);
   }
 
   #changed(): void {
@@ -343,33 +343,33 @@ export class RegistryServer {
   #onOwnAddress(address: string): void {
     if (this.#ownAddresses.has(address)) return;
     this.#ownAddresses.add(address);
-    if (!this.#firstVoters.includes(address)) return;
-    this.#beFirstVoter().catch((error: unknown) => {
-      if (isDiskFault(error)) this.#onFault(error);
+    if (!this.#initialVoters.includes(address)) return;
+    this.#startInitialVoter().catch((error: unknown) => {
+      if (isDiskError(error)) this.#onFailure(error);
       else if (!this.#isStopped) {
         this.#deps.logger.error('this node is named as a voter, but cannot be one', { address, error });
       }
     });
   }
 
-  async #beFirstVoter(): Promise<void> {
+  async #startInitialVoter(): Promise<void> {
     const { announced, logger } = this.#deps;
-    if (this.#firstVoters.length > 1) this.#checkStorage();
+    if (this.#initialVoters.length > 1) this.#checkStorage();
     else if (this.#voter === undefined && announced().length > 0) {
       logger.warn('the cluster has a registry already, so this node uses it and starts no second one', {
         voters: announced(),
       });
       return;
     }
-    this.#foundIfFirst(await this.#open());
+    this.#bootstrapIfFirst(await this.#open());
   }
 
-  #foundIfFirst(voter: VoterDriver): void {
+  #bootstrapIfFirst(voter: VoterDriver): void {
     const { storage } = this.#deps;
     // A sole initial voter is reset after corruption only if other voters had joined. They still have the registry.
-    if (this.#firstVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
-    if (this.#ownAddresses.has(this.#firstVoters[0] ?? '')) {
-      void this.#found(voter, this.#deps.clock.now() + foundingQuietMs);
+    if (this.#initialVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
+    if (this.#ownAddresses.has(this.#initialVoters[0] ?? '')) {
+      void this.#bootstrap(voter, this.#deps.clock.now() + bootstrapWarningMs);
     }
   }
 
@@ -377,16 +377,16 @@ export class RegistryServer {
    * Bootstraps the registry, retrying until all initial voters respond, are empty and have the same voter list. Only
    * the first initial voter runs this. A voter that has lost its disk therefore never creates a second registry.
    */
-  async #found(voter: VoterDriver, warnAt: number): Promise<void> {
+  async #bootstrap(voter: VoterDriver, warnAt: number): Promise<void> {
     const { clock, announced, logger } = this.#deps;
     if (voter.isStopped || voter.machine.log.last > 0) return;
-    const ask = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
-      const status = await askStatus(this.#deps, address);
+    const probeVoter = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
+      const status = await fetchStatus(this.#deps, address);
       if (status instanceof ClusterError) return { id: '', address };
       const isEmpty = status.group === '' || status.group === voter.machine.self;
-      return { id: isEmpty && status.voters.join() === this.#firstVoters.join() ? status.voter : '', address };
+      return { id: isEmpty && status.voters.join() === this.#initialVoters.join() ? status.voter : '', address };
     };
-    const voters = await Promise.all(this.#firstVoters.map(ask));
+    const voters = await Promise.all(this.#initialVoters.map(probeVoter));
     if (this.#isStopped) return;
     const ids = new Set(voters.map(({ id }) => id));
     if (!ids.has('') && ids.size === voters.length && announced().length === 0) {
@@ -398,9 +398,9 @@ export class RegistryServer {
     if (isLate) {
       logger.warn('this voter has no data and waits for the others: all need the same list of voters', { missing });
     }
-    this.#cancelFounding = clock.setTimer(
-      after(clock.now(), foundingMs),
-      () => void this.#found(voter, isLate ? Infinity : warnAt),
+    this.#cancelBootstrap = clock.setTimer(
+      after(clock.now(), bootstrapRetryMs),
+      () => void this.#bootstrap(voter, isLate ? Infinity : warnAt),
     );
   }
 }

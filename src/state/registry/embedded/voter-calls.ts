@@ -2,7 +2,7 @@ import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
-import type { Answer, Result } from '../machine/answers.js';
+import type { VoterResponse, Result } from '../machine/answers.js';
 import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
 import type { ChangeFollower } from '../api/registry-backend.js';
 import { slowVotersHint } from '../api/voters.js';
@@ -30,13 +30,13 @@ interface Call {
 
 const callsMax = 100_000;
 const searchTickMs = 50;
-const calmTickMs = 250;
+const idleTickMs = 250;
 
 /** The error for a cluster that has no voters. */
 export function noRegistryError(): ClusterError {
-  const todo =
+  const advice =
     'start one node with --registry (in a program: registry: true), or name three voters with --registry A,B,C; for another server, give --registry-config FILE';
-  return new ClusterError('not-found', `this cluster has no registry: ${todo}`);
+  return new ClusterError('not-found', `this cluster has no registry: ${advice}`);
 }
 
 /**
@@ -56,8 +56,8 @@ export class VoterCalls {
   constructor(deps: VoterCallsDeps) {
     this.#deps = deps;
     this.#finder = new LeaderFinder(deps, {
-      responded: (answer) => this.#onAnswer(answer),
-      leaderChanged: () => this.#onLeader(),
+      responded: (response) => this.#onResponse(response),
+      leaderChanged: () => this.#onLeaderChanged(),
     });
     this.#tickIn(0);
   }
@@ -100,7 +100,7 @@ export class VoterCalls {
     this.#unsent = [];
     const { leader, isOutage, index } = this.#finder;
     if (leader === undefined || isOutage) {
-      this.#withoutLeader(calls);
+      this.#handleWithoutLeader(calls);
       return;
     }
     const commands: Command[] = [];
@@ -125,7 +125,7 @@ export class VoterCalls {
    * Handles calls while there is no leader. Stale reads go to any voter. Other calls wait for the election, and fail
    * immediately once it has taken too long.
    */
-  #withoutLeader(calls: Iterable<Call>): void {
+  #handleWithoutLeader(calls: Iterable<Call>): void {
     const { addresses, isOutage, isOverdue } = this.#finder;
     // Fail just before the deadline, because `deadline-exceeded` would not say that the call had no effect.
     const dueAt = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
@@ -143,7 +143,7 @@ export class VoterCalls {
     }
   }
 
-  #onLeader(): void {
+  #onLeaderChanged(): void {
     for (const [id, follower] of this.#followers) {
       // A watch that was never sent has received nothing, so it can wait for the next leader.
       if (this.#calls.get(id)?.sent === 0) continue;
@@ -156,38 +156,39 @@ export class VoterCalls {
     this.#tickIn(searchTickMs);
   }
 
-  #onAnswer(answer: Exclude<Answer, { type: 'status' }>): void {
-    if (answer.type === 'changes') {
-      this.#followers.get(answer.id)?.changed(answer.revision, answer.changes);
+  #onResponse(response: Exclude<VoterResponse, { type: 'status' }>): void {
+    if (response.type === 'changes') {
+      this.#followers.get(response.id)?.changed(response.revision, response.changes);
       return;
     }
-    const call = this.#calls.get(answer.id);
+    const call = this.#calls.get(response.id);
     if (call === undefined) return;
-    this.#calls.delete(answer.id);
-    if (answer.type === 'result') call.resolve(answer);
+    this.#calls.delete(response.id);
+    if (response.type === 'result') call.resolve(response);
     // This leader refused the command, but an earlier one may have accepted it.
-    else if (answer.code === 'overloaded' && call.sent > 1) call.reject(new ClusterError('link-lost', answer.message));
-    else call.reject(new ClusterError(answer.code, answer.message));
+    else if (response.code === 'overloaded' && call.sent > 1)
+      call.reject(new ClusterError('link-lost', response.message));
+    else call.reject(new ClusterError(response.code, response.message));
   }
 
   #tickIn(delayMs: number): void {
     const { clock, timeoutMs } = this.#deps;
-    const isCalm = delayMs === calmTickMs;
-    const at = isCalm ? nextOnGrid(clock, delayMs) : after(clock.now(), delayMs);
+    const isIdle = delayMs === idleTickMs;
+    const at = isIdle ? nextOnGrid(clock, delayMs) : after(clock.now(), delayMs);
     this.#cancelTick?.();
     if (this.#isClosed) return;
     const tick = (): void => {
       const finder = this.#finder;
       const now = clock.now();
       finder.tick(now - at);
-      if (finder.isSearching && this.#calls.size > 0) this.#withoutLeader(this.#calls.values());
+      if (finder.isSearching && this.#calls.size > 0) this.#handleWithoutLeader(this.#calls.values());
       for (const call of this.#calls.values()) {
         if (call.deadline > now) break;
         this.#fail(call, new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
       }
-      this.#tickIn(finder.isSearching && !finder.isOutage ? searchTickMs : calmTickMs);
+      this.#tickIn(finder.isSearching && !finder.isOutage ? searchTickMs : idleTickMs);
     };
-    this.#cancelTick = isCalm ? atGrid(clock, delayMs, tick) : clock.setTimer(at, tick);
+    this.#cancelTick = isIdle ? atGrid(clock, delayMs, tick) : clock.setTimer(at, tick);
   }
 
   #fail(call: Call, error: ClusterError): void {
@@ -201,14 +202,14 @@ function isWrite(request: Command | Query): boolean {
 }
 
 function describeOutage({ index, voterErrors, reachesMajority, addresses }: LeaderFinder): string {
-  const asked = `(asked: ${addresses.join(', ')})`;
+  const queried = `(asked: ${addresses.join(', ')})`;
   if (reachesMajority) {
-    const todo = 'check their CPU load, their disks and the network between them';
-    return [`a majority of the voters answers, but no leader does ${asked}`, ...voterErrors, todo].join('; ');
+    const advice = 'check their CPU load, their disks and the network between them';
+    return [`a majority of the voters answers, but no leader does ${queried}`, ...voterErrors, advice].join('; ');
   }
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
-  const todo = voterErrors.length > 0 ? voterErrors.join('; ') : `${guess}. ${slowVotersHint}`;
-  return `no majority of the voters answers ${asked}; ${todo}`;
+  const advice = voterErrors.length > 0 ? voterErrors.join('; ') : `${guess}. ${slowVotersHint}`;
+  return `no majority of the voters answers ${queried}; ${advice}`;
 }
 
 function outageError(finder: LeaderFinder, mayHaveRun: boolean): ClusterError {

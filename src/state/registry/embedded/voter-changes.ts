@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { type Voter, votersMax } from '../machine/raft/raft-entry.js';
 import type { RaftMachine } from '../machine/raft/raft-machine.js';
 import type { Query } from '../machine/requests.js';
-import { askStatus } from './ask-status.js';
+import { fetchStatus } from './ask-status.js';
 import type { Caller } from './caller.js';
 import type { VoterDeps } from './voter-deps.js';
 
@@ -12,7 +12,7 @@ const silentMs = 1000;
  * How long a removal waits for silent voters before it is refused. They may only be slow, and a new leader has had few
  * responses yet. The command itself waits 10 s.
  */
-const patienceMs = 5000;
+const removalWaitMs = 5000;
 /** Timeout of one change to the voter list. */
 export const changeMsMax = 60_000;
 
@@ -21,7 +21,7 @@ export const changeMsMax = 60_000;
  * tick.
  */
 const lagMax = 1000;
-const replacedText = 'a voter had lost its data and has joined as a new voter';
+const replacedMessage = 'a voter had lost its data and has joined as a new voter';
 
 /** A change that is attempted at each tick. It returns true once it is committed, and throws if it is refused. */
 type Step = () => boolean;
@@ -48,7 +48,7 @@ export class VoterChanges {
    */
   readonly #steps = new Set<() => void>();
   /** When the last status query to each address finished, or `Infinity` while one is being handled. */
-  readonly #askedAt = new Map<string, number>();
+  readonly #queriedAt = new Map<string, number>();
   /**
    * A voter that the previous leader may have removed only to make room for its new id. It is queried until it
    * responds, or until `untilMs`.
@@ -64,8 +64,9 @@ export class VoterChanges {
   }
 
   request(caller: Caller, { type, id, subject: address }: Query): void {
-    const waitsUntil = this.#deps.clock.now() + patienceMs;
-    const changing = type === 'add' ? this.#add(address) : this.#repeat(() => this.#remove(address, { waitsUntil }));
+    const waitsUntil = this.#deps.clock.now() + removalWaitMs;
+    const changing =
+      type === 'add' ? this.#add(address) : this.#runUntilDone(() => this.#remove(address, { waitsUntil }));
     changing.then(
       () => caller.result(id, 1),
       (error: unknown) => caller.fail(id, ClusterError.from(error, 'internal')),
@@ -84,7 +85,7 @@ export class VoterChanges {
   }
 
   #isDue({ address }: Voter): boolean {
-    return this.#deps.clock.now() - (this.#askedAt.get(address) ?? -Infinity) >= silentMs;
+    return this.#deps.clock.now() - (this.#queriedAt.get(address) ?? -Infinity) >= silentMs;
   }
 
   /**
@@ -95,19 +96,19 @@ export class VoterChanges {
   async #replace({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
     const isListed = (): boolean => this.#machine.log.voters.some((voter) => voter.id === oldId);
-    this.#askedAt.set(address, Infinity);
+    this.#queriedAt.set(address, Infinity);
     try {
       const id = await this.#enlist(address);
       if (id === oldId) return;
-      await this.#repeat(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
+      await this.#runUntilDone(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
       const needsSpace = isListed() && this.#waitsForSpace(id);
-      await this.#repeat(() => this.#remove(address, { id: oldId }));
+      await this.#runUntilDone(() => this.#remove(address, { id: oldId }));
       if (needsSpace) await this.#admitDropped({ id, address });
-      logger.warn(replacedText, { address });
+      logger.warn(replacedMessage, { address });
     } catch (error) {
       logger.debug('a voter does not answer', { address, error });
     } finally {
-      this.#askedAt.set(address, clock.now());
+      this.#queriedAt.set(address, clock.now());
     }
   }
 
@@ -117,18 +118,18 @@ export class VoterChanges {
    */
   async #finishReplacing({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
-    this.#askedAt.set(address, Infinity);
+    this.#queriedAt.set(address, Infinity);
     try {
-      const status = await askStatus(this.#deps, address);
+      const status = await fetchStatus(this.#deps, address);
       if (status instanceof ClusterError) throw status;
       this.#dropped = undefined;
       if (status.group !== this.#group || status.voter === oldId) return;
       await this.#admitDropped({ id: status.voter, address });
-      logger.warn(replacedText, { address });
+      logger.warn(replacedMessage, { address });
     } catch (error) {
       logger.debug('a removed voter does not answer', { address, error });
     } finally {
-      this.#askedAt.set(address, clock.now());
+      this.#queriedAt.set(address, clock.now());
     }
   }
 
@@ -138,11 +139,11 @@ export class VoterChanges {
    */
   async #admitDropped(voter: Voter): Promise<void> {
     try {
-      await this.#repeat(() => !this.#hasAddressTwice() && this.#admit(voter));
+      await this.#runUntilDone(() => !this.#hasAddressTwice() && this.#admit(voter));
     } catch (error) {
       const { address } = voter;
-      const text = `a voter had lost its data and has not joined again: run scalebus registry voters add ${address}`;
-      this.#deps.logger.warn(text, { address, error });
+      const message = `a voter had lost its data and has not joined again: run scalebus registry voters add ${address}`;
+      this.#deps.logger.warn(message, { address, error });
       throw error;
     }
   }
@@ -165,11 +166,11 @@ export class VoterChanges {
       throw refusal('the only voter has no data directory: start it with --data first');
     }
     const id = await this.#enlist(address);
-    await this.#repeat(() => this.#admit({ id, address }));
+    await this.#runUntilDone(() => this.#admit({ id, address }));
   }
 
   async #enlist(address: string): Promise<string> {
-    const status = await askStatus(this.#deps, address, 'enlist');
+    const status = await fetchStatus(this.#deps, address, 'enlist');
     if (status instanceof ClusterError) throw status;
     if (status.group === '' || status.group === this.#group) return status.voter;
     throw refusal(`the node at ${address} is a voter of another registry: give it an empty data directory`);
@@ -197,8 +198,9 @@ export class VoterChanges {
     if (silent.length >= (voters.length - 1) / 2) {
       if (this.#deps.clock.now() < waitsUntil) return false;
       const cause = `the leader gets no answer from ${silent.join(', ')}`;
-      const todo = 'First start or remove the voters that are down. If they run, check their CPU load and their disks';
-      throw refusal(`without ${address} there would be no majority, because ${cause}. ${todo}`);
+      const advice =
+        'First start or remove the voters that are down. If they run, check their CPU load and their disks';
+      throw refusal(`without ${address} there would be no majority, because ${cause}. ${advice}`);
     }
     // A leader hands over and lets its successor remove it, so that no election timeout interrupts the clients.
     if (voter.id === machine.self) machine.transfer(this.#deps.clock.now());
@@ -211,7 +213,7 @@ export class VoterChanges {
     return peer === undefined || (peer.match > 0 && this.#deps.clock.now() - peer.heardAt < silentMs);
   }
 
-  #repeat(step: Step): Promise<void> {
+  #runUntilDone(step: Step): Promise<void> {
     const { clock } = this.#deps;
     const deadline = clock.now() + changeMsMax;
     return new Promise((resolve, reject) => {

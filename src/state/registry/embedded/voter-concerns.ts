@@ -1,9 +1,9 @@
 import type { Concern, HealthFinding } from '../../../host/concerns.js';
 import type { Voter } from '../machine/raft/raft-entry.js';
 import { stateLimits } from '../machine/replicated-state.js';
-import type { Reach } from './voter-peers.js';
+import type { Reachability } from './voter-peers.js';
 
-const undialed: Omit<Concern, 'subject'> = {
+const undialableWarning: Omit<Concern, 'subject'> = {
   kind: 'at-risk',
   message: 'It votes over a connection that it has opened, but its address does not lead to it. So it cannot lead.',
   remedy: 'Check DNS and the firewall, and stop no other voter. If it has just moved, wait until DNS has its address.',
@@ -13,17 +13,17 @@ const undialed: Omit<Concern, 'subject'> = {
  * Returns one warning for each voter that does not respond at its address. `drain` depends on the format of their
  * `subject`.
  */
-export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string) => Reach): readonly Concern[] {
-  const answering = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
+export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string) => Reachability): readonly Concern[] {
+  const responding = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
   const majority = Math.floor(voters.length / 2) + 1;
-  const hasMajority = answering >= majority;
+  const hasMajority = responding >= majority;
   return voters.flatMap(({ id, address }): Concern | [] => {
     const [reach, subject] = [reachOf(id), `voter ${address}`];
-    if (reach !== 'silent') return reach === 'dialed' ? [] : { ...undialed, subject };
+    if (reach !== 'silent') return reach === 'dialed' ? [] : { ...undialableWarning, subject };
     return {
       kind: hasMajority ? 'at-risk' : 'stopped',
       subject,
-      message: `It does not answer. The registry has ${answering} of its ${voters.length} voters, and needs ${majority}.`,
+      message: `It does not answer. The registry has ${responding} of its ${voters.length} voters, and needs ${majority}.`,
       remedy: hasMajority
         ? `Start its node or repair the network, and stop no other voter. If it is gone for good, run \`scalebus registry voters remove ${address}\`, and add another one.`
         : 'Start its node with its data directory, or repair the network. The registry then resumes automatically.',
@@ -37,11 +37,11 @@ export function findVoterConcerns(voters: readonly Voter[], reachOf: (id: string
  */
 export function compareVoters(named: readonly string[] | 'self', voters: readonly string[]): readonly HealthFinding[] {
   if (named === 'self' || named.length === 0) return [];
-  const [wanted, actual] = [named, voters].map((list) => list.toSorted().join(', '));
-  if (wanted === actual) return [];
+  const [configured, actual] = [named, voters].map((list) => list.toSorted().join(', '));
+  if (configured === actual) return [];
   const about = {
     subject: 'option registry',
-    message: `It names the voters ${wanted}, but the registry has ${actual}.`,
+    message: `It names the voters ${configured}, but the registry has ${actual}.`,
     remedy: voters.some((one) => named.includes(one))
       ? 'The option only begins a registry. Add each missing voter with `scalebus registry voters add ADDRESS`, or correct the option and restart the node.'
       : 'The option only begins a registry. Correct it, or restore a backup with new voters if the cluster has moved.',

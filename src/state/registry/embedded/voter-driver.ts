@@ -15,21 +15,21 @@ import type { Caller } from './caller.js';
 import type { Channel } from './channel.js';
 import { LeaderService } from './leader-service.js';
 import type { OpenedVoter } from './open-voter.js';
-import { findVoterConcerns } from './voter-concerns.js';
+import { findVoterWarnings } from './voter-concerns.js';
 import type { VoterDeps } from './voter-deps.js';
 import type { VoterDisk } from './voter-disk.js';
 import { decodePeerMessage, VoterPeers } from './voter-peers.js';
 import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.js';
 
 /** Minimum interval between two writes of the commit index and the `LogMark`. */
-const markMs = 1000;
+const markIntervalMs = 1000;
 /** Memory that an entry uses in addition to its data. */
 const entryOverheadBytes = 256;
 /**
  * With this many checkpoints waiting for the disk, a voter ignores Raft messages. Otherwise a hung disk would fill the
  * memory.
  */
-const openCheckpointsMax = 3;
+const pendingCheckpointsMax = 3;
 /** A leader hands over if its disk has synced nothing for this long, while the other voters have. */
 const hangingMs = 2000;
 const { heartbeatMs, electionMs } = defaultRaftRules;
@@ -70,14 +70,14 @@ export class VoterDriver {
   /** Estimated memory of the entries applied since the last checkpoint. It triggers the next snapshot. */
   #grownBytes = 0;
   /** Number of checkpoints that are not yet synced. */
-  #openCheckpoints = 0;
+  #pendingCheckpoints = 0;
   /** The commit index and number of voters at the last `#mark`, and its time. */
   #marked = { commit: 0, voters: 0, at: -Infinity };
   /**
    * Detects a hung disk. As of the last tick (`at`): the last synced index, and how long a later, committed entry has
    * waited to be synced.
    */
-  #behind = { stored: 0, waitedMs: 0, at: 0 };
+  #diskLag = { stored: 0, waitedMs: 0, at: 0 };
   /** The voter list of which the listener was last notified. */
   #voters: readonly Voter[] = [];
   #cancelTimer: CancelTimer | undefined;
@@ -123,7 +123,7 @@ export class VoterDriver {
   findWarnings(): readonly Concern[] {
     const role = this.#role();
     if (this.#isStopped || (role !== 'leader' && role !== 'candidate')) return [];
-    return findVoterConcerns(this.machine.log.voters, (id) => this.#peers.reachabilityOf(id));
+    return findVoterWarnings(this.machine.log.voters, (id) => this.#peers.reachabilityOf(id));
   }
 
   /** Bootstraps a new registry. All voters MUST be empty. */
@@ -139,7 +139,8 @@ export class VoterDriver {
     const decoded = decodePeerMessage(bytes);
     if (decoded === undefined) return false;
     const { group, envelope } = decoded;
-    if (this.#isStopped || envelope.to !== this.#own.id || this.#openCheckpoints >= openCheckpointsMax) return true;
+    if (this.#isStopped || envelope.to !== this.#own.id || this.#pendingCheckpoints >= pendingCheckpointsMax)
+      return true;
     if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
     if (group !== this.#own.group) return true;
     this.#peers.received(envelope, channel);
@@ -206,7 +207,7 @@ export class VoterDriver {
     if (this.#isStopped) throw new ClusterError('unavailable', 'this voter of the registry has stopped');
     const { commit, log } = this.machine;
     if (commit > 0) return this.#compact(true);
-    const entries = Array.from({ length: log.last }, (_, place) => log.entryAt(place + 1));
+    const entries = Array.from({ length: log.last }, (_, offset) => log.entryAt(offset + 1));
     return this.#checkpoint({ snapshot: undefined, entries }, true);
   }
 
@@ -219,7 +220,7 @@ export class VoterDriver {
         this.#whenStored(this.#disk.append([voteRecord(this.#own)]), () => this.machine.voteSaved(clock.now()));
       },
       write: (from, entries) => {
-        this.#whenStored(this.#disk.append(entries.map((entry, place) => entryRecord(from + place, entry))), written);
+        this.#whenStored(this.#disk.append(entries.map((entry, offset) => entryRecord(from + offset, entry))), written);
       },
       install: (snapshot) => {
         this.state = ReplicatedState.fromSnapshot(snapshot.data);
@@ -318,7 +319,8 @@ export class VoterDriver {
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#marked;
-    if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markMs)) void this.#mark();
+    if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markIntervalMs))
+      void this.#mark();
     this.#setTimer();
   }
 
@@ -328,10 +330,10 @@ export class VoterDriver {
    */
   #handOverIfHanging(now: MonotonicMs): void {
     const { stored, commit, role, isTransferring } = this.machine;
-    const isWaiting = stored < commit && stored === this.#behind.stored && role === 'leader' && !isTransferring;
+    const isWaiting = stored < commit && stored === this.#diskLag.stored && role === 'leader' && !isTransferring;
     // A blocked process cannot see its writes complete, so a long pause counts as only one tick.
-    const waitedMs = isWaiting ? this.#behind.waitedMs + Math.min(now - this.#behind.at, heartbeatMs) : 0;
-    this.#behind = { stored, waitedMs, at: now };
+    const waitedMs = isWaiting ? this.#diskLag.waitedMs + Math.min(now - this.#diskLag.at, heartbeatMs) : 0;
+    this.#diskLag = { stored, waitedMs, at: now };
     if (waitedMs >= hangingMs && this.machine.transfer(now)) {
       this.#deps.logger.warn('the disk of this node hangs, so another voter leads the registry: check the disk');
     }
@@ -354,7 +356,7 @@ export class VoterDriver {
     const { commit: index, log } = this.machine;
     const term = must(log.termAt(index), 'the term of a committed entry');
     const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
-    const entries = Array.from({ length: log.last - index }, (_, place) => log.entryAt(index + 1 + place));
+    const entries = Array.from({ length: log.last - index }, (_, offset) => log.entryAt(index + 1 + offset));
     const storing = this.#checkpoint({ snapshot, entries }, erases);
     // Retain a quarter of the entries for followers that are slightly behind.
     this.machine.compact(snapshot, erases ? 0 : Math.floor((index - log.start) / 4));
@@ -368,13 +370,13 @@ export class VoterDriver {
     step?: () => void,
   ): Promise<void> {
     this.#grownBytes = 0;
-    this.#openCheckpoints += 1;
-    if (this.#openCheckpoints === openCheckpointsMax) {
+    this.#pendingCheckpoints += 1;
+    if (this.#pendingCheckpoints === pendingCheckpointsMax) {
       this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
     }
     const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot?.index ?? 0 }, erases);
     this.#whenStored(storing, () => {
-      this.#openCheckpoints -= 1;
+      this.#pendingCheckpoints -= 1;
       step?.();
     });
     return storing;

@@ -28,7 +28,7 @@ const connectMs = 250;
  * How a voter responds to requests: on the channel dialed to it (`dialed`), only on the channel that it dialed itself
  * (`undialed`), or not at all (`silent`).
  */
-export type Reach = 'dialed' | 'undialed' | 'silent';
+export type Reachability = 'dialed' | 'undialed' | 'silent';
 
 /** Returns `undefined` for a malformed message. */
 export function decodePeerMessage(bytes: Uint8Array): PeerMessage | undefined {
@@ -55,14 +55,14 @@ export class VoterPeers {
   readonly #working = new WeakSet<Channel>();
   readonly #closedAt = new Map<string, number>();
   /** The channel on which each voter's last request arrived, by voter id. Responses are sent on it. */
-  readonly #askedOn = new Map<string, Channel>();
+  readonly #requestChannels = new Map<string, Channel>();
   /** When the oldest request since each voter's last response was sent, by voter id. */
-  readonly #unansweredAt = new Map<string, number>();
+  readonly #pendingSince = new Map<string, number>();
   /** When the oldest request since each voter's last response on an outgoing channel was sent, by voter id. */
-  readonly #undialedAt = new Map<string, number>();
+  readonly #outgoingPendingSince = new Map<string, number>();
   readonly #writer = new ByteWriter();
   /** When a request last arrived on an incoming channel. */
-  #dialedAt = -Infinity;
+  #incomingRequestAt = -Infinity;
   #isUndialed = false;
 
   constructor(deps: VoterDeps, receive: (bytes: Uint8Array, channel: Channel) => void) {
@@ -77,45 +77,45 @@ export class VoterPeers {
 
   received(envelope: RaftEnvelope, channel: Channel): void {
     const { from, message } = envelope;
-    const isOwn = this.#isOwn(channel);
-    if (isOwn) this.#working.add(channel);
-    if (isAnswer(envelope)) {
-      this.#unansweredAt.delete(from);
-      if (isOwn) this.#undialedAt.delete(from);
+    const isOutgoing = this.#isOutgoing(channel);
+    if (isOutgoing) this.#working.add(channel);
+    if (isResponse(envelope)) {
+      this.#pendingSince.delete(from);
+      if (isOutgoing) this.#outgoingPendingSince.delete(from);
       return;
     }
     const now = this.#deps.clock.now();
-    this.#askedOn.set(from, channel);
-    if (!isOwn) this.#dialedAt = now;
-    if (!isOwn || message.kind === 'append') this.#isUndialed = now - this.#dialedAt >= silentMs;
+    this.#requestChannels.set(from, channel);
+    if (!isOutgoing) this.#incomingRequestAt = now;
+    if (!isOutgoing || message.kind === 'append') this.#isUndialed = now - this.#incomingRequestAt >= silentMs;
   }
 
   /**
    * Classifies a voter by the requests that have waited `silentMs` for a response. Only leaders and candidates send
    * requests.
    */
-  reachabilityOf(id: string): Reach {
-    if (this.#ageMs(this.#unansweredAt, id) >= silentMs) return 'silent';
-    return this.#ageMs(this.#undialedAt, id) >= silentMs ? 'undialed' : 'dialed';
+  reachabilityOf(id: string): Reachability {
+    if (this.#ageMs(this.#pendingSince, id) >= silentMs) return 'silent';
+    return this.#ageMs(this.#outgoingPendingSince, id) >= silentMs ? 'undialed' : 'dialed';
   }
 
   /** Whether the last request of voter `id` arrived on `channel`. */
   sendsRequestsOn(id: string, channel: Channel): boolean {
-    return this.#askedOn.get(id) === channel;
+    return this.#requestChannels.get(id) === channel;
   }
 
   /** Sends a message, or drops it if there is no channel. Raft retries. */
   send(address: string | undefined, { group, envelope }: PeerMessage): void {
     const { to } = envelope;
-    const askedOn = this.#askedOn.get(to);
-    if (isAnswer(envelope)) return askedOn?.send(this.#encode(group, envelope));
+    const requestChannel = this.#requestChannels.get(to);
+    if (isResponse(envelope)) return requestChannel?.send(this.#encode(group, envelope));
     const now = this.#deps.clock.now();
-    if (!this.#unansweredAt.has(to)) this.#unansweredAt.set(to, now);
-    if (!this.#undialedAt.has(to)) this.#undialedAt.set(to, now);
+    if (!this.#pendingSince.has(to)) this.#pendingSince.set(to, now);
+    if (!this.#outgoingPendingSince.has(to)) this.#outgoingPendingSince.set(to, now);
     const dialed = this.#findChannel(address);
     dialed?.send(this.#encode(group, envelope));
     if (address === undefined || (dialed !== undefined && this.#working.has(dialed))) return;
-    if (this.#ageMs(this.#undialedAt, to) >= connectMs) askedOn?.send(this.#encode(group, envelope));
+    if (this.#ageMs(this.#outgoingPendingSince, to) >= connectMs) requestChannel?.send(this.#encode(group, envelope));
   }
 
   close(): void {
@@ -135,7 +135,7 @@ export class VoterPeers {
     return this.#deps.clock.now() - (times.get(id) ?? Infinity);
   }
 
-  #isOwn(channel: Channel): boolean {
+  #isOutgoing(channel: Channel): boolean {
     for (const dialed of this.#dialed.values()) if (dialed === channel) return true;
     return false;
   }
@@ -157,6 +157,6 @@ export class VoterPeers {
   }
 }
 
-function isAnswer({ message: { kind } }: RaftEnvelope): boolean {
+function isResponse({ message: { kind } }: RaftEnvelope): boolean {
   return kind === 'append-answer' || kind === 'vote-answer' || kind === 'snapshot-answer';
 }

@@ -20,7 +20,7 @@ export interface VoterData {
 }
 
 const formatVersion = 1;
-const partBytes = 0x10_0000;
+const chunkBytes = 0x10_0000;
 
 /** Encodes the term and the vote as one record, so that a crash never separates them. */
 export function voteRecord(data: Pick<VoterData, 'group' | 'vote'>): LogRecord {
@@ -54,9 +54,9 @@ export function checkpointRecords(data: VoterData): readonly LogRecord[] {
   });
   writeList(writer, data.entries, (entry) => writeEntry(writer, entry));
   const records: LogRecord[] = [{ topic: 'begin', value: Uint8Array.of(formatVersion) }];
-  for (let at = 0; at < writer.length; at += partBytes) {
-    const topic = at + partBytes < writer.length ? 'part' : 'end';
-    records.push({ topic, value: writer.view().subarray(at, at + partBytes) });
+  for (let at = 0; at < writer.length; at += chunkBytes) {
+    const topic = at + chunkBytes < writer.length ? 'part' : 'end';
+    records.push({ topic, value: writer.view().subarray(at, at + chunkBytes) });
   }
   return records;
 }
@@ -88,7 +88,7 @@ export class VoterReplay {
       this.#checkpoint = undefined;
       this.#hasGap = false;
     } else if (this.data !== undefined && !this.#hasGap) {
-      change(this.data, topic, new ByteReader(new Uint8Array(value)));
+      applyRecord(this.data, topic, new ByteReader(new Uint8Array(value)));
     }
   }
 }
@@ -117,22 +117,22 @@ function readCheckpoint(reader: ByteReader): VoterData {
     voters: readVoters(reader),
     data: reader.block(reader.remaining),
   }));
-  const entries = readList(reader, () => readEntry(reader) ?? refuse('end'));
-  return reader.ok ? { ...head, snapshot, entries } : refuse('end');
+  const entries = readList(reader, () => readEntry(reader) ?? throwCorrupt('end'));
+  return reader.ok ? { ...head, snapshot, entries } : throwCorrupt('end');
 }
 
-function change(data: VoterData, topic: string, reader: ByteReader): void {
+function applyRecord(data: VoterData, topic: string, reader: ByteReader): void {
   if (topic === 'vote') Object.assign(data, readVote(reader));
   else if (topic === 'commit') data.commit = reader.varint();
   else {
-    const place = reader.varint() - (data.snapshot?.index ?? 0) - 1;
-    if (topic !== 'entry' || place < 0 || place > data.entries.length) refuse(topic);
-    data.entries.length = place;
-    data.entries.push(readEntry(reader) ?? refuse(topic));
+    const offset = reader.varint() - (data.snapshot?.index ?? 0) - 1;
+    if (topic !== 'entry' || offset < 0 || offset > data.entries.length) throwCorrupt(topic);
+    data.entries.length = offset;
+    data.entries.push(readEntry(reader) ?? throwCorrupt(topic));
   }
-  if (!reader.ok) refuse(topic);
+  if (!reader.ok) throwCorrupt(topic);
 }
 
-function refuse(topic: string): never {
+function throwCorrupt(topic: string): never {
   throw new ClusterError('damaged', `a record '${topic}' of the registry cannot be read`);
 }

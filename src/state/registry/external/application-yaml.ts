@@ -66,14 +66,14 @@ function findBlock(typed: string, readFile: (path: string) => string): unknown {
   // Quote Maven's @name@ placeholders, which are not valid YAML until the build replaces them.
   const text = typed.replaceAll(/(?<=: )@[\w.-]+@(?=\s|$)/g, '"$&"');
   const blocks = [...parseYaml(text, { schema: 'failsafe', merge: true })].map((document) => {
-    const fault = document.findError({ allowsTags: true });
-    if (fault !== undefined) throw refusal(`line ${fault.line} is not valid YAML: ${fault.message}`);
+    const error = document.findError({ allowsTags: true });
+    if (error !== undefined) throw invalidOptions(`line ${error.line} is not valid YAML: ${error.message}`);
     // Read files lazily, because those referenced outside this block need not exist here.
     return readField(document.values((name) => () => readFile(name)).value, 'registry');
   });
   const [block, ...others] = blocks.filter(isRecord);
-  if (others.length > 0) throw refusal('several profiles have a block "registry:"; give a file with only one');
-  if (block === undefined) throw refusal('it needs a block "registry:" at the start of a line');
+  if (others.length > 0) throw invalidOptions('several profiles have a block "registry:"; give a file with only one');
+  if (block === undefined) throw invalidOptions('it needs a block "registry:" at the start of a line');
   return block;
 }
 
@@ -100,18 +100,18 @@ function toValue(name: string, value: unknown, variables: Variables): unknown {
   if (typeof value === 'function') return String(value()).trimEnd();
   const text = String(value).replaceAll(placeholder, (_all, variable: string, fallback?: string) => {
     if (variables[variable] === undefined && fallback?.startsWith('-') === true && secretNames.has(simplify(name))) {
-      throw refusal(
+      throw invalidOptions(
         `${name}: write \${${variable}:default} without the - of a shell, which would be part of the default`,
       );
     }
     const found = variables[variable] ?? fallback;
-    if (found === undefined) throw refusal(`${name} needs the environment variable ${variable}`);
+    if (found === undefined) throw invalidOptions(`${name} needs the environment variable ${variable}`);
     return found;
   });
   // For Spring, `5M` is five minutes.
   return [...sharedTimes, 'pollMs'].includes(name) ? text.toLowerCase() : text;
 }
 
-function refusal(why: string): ClusterError {
-  return new ClusterError('invalid-options', why);
+function invalidOptions(message: string): ClusterError {
+  return new ClusterError('invalid-options', message);
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { RegistryContext } from '../api/registry-backend.js';
 
-interface Waiting<Item, Result> {
+interface QueuedItem<Item, Result> {
   readonly item: Item;
   readonly size: number;
   readonly deadline: number;
@@ -16,7 +16,7 @@ export class Batches<Item, Result> {
   readonly #context: RegistryContext;
   readonly #sizeMax: number;
   readonly #run: (items: readonly Item[]) => Promise<readonly Result[]>;
-  readonly #waiting: Waiting<Item, Result>[] = [];
+  readonly #waiting: QueuedItem<Item, Result>[] = [];
   #isRunning = false;
 
   /** `run` must return one result for each item. An item larger than `sizeMax` gets a batch of its own. */
@@ -53,10 +53,11 @@ export class Batches<Item, Result> {
     this.#schedule();
   }
 
-  #take(): Waiting<Item, Result>[] {
+  #take(): QueuedItem<Item, Result>[] {
     const now = this.#context.clock.now();
-    const late = this.#waiting.splice(0, this.#waiting.findLastIndex(({ deadline }) => deadline <= now) + 1);
-    for (const { reject } of late) reject(new ClusterError('unavailable', 'the call waited too long for the registry'));
+    const expired = this.#waiting.splice(0, this.#waiting.findLastIndex(({ deadline }) => deadline <= now) + 1);
+    for (const { reject } of expired)
+      reject(new ClusterError('unavailable', 'the call waited too long for the registry'));
     let total = 0;
     const end = this.#waiting.findIndex(({ size }) => (total += size) > this.#sizeMax);
     return this.#waiting.splice(0, end < 0 ? Infinity : Math.max(1, end));

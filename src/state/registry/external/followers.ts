@@ -26,7 +26,7 @@ export class Followers {
   readonly #cursors = new Set<Cursor>();
   #isReading = false;
   /** Whether another read is needed, because `poll` was called or the last page was not the end. */
-  #isWanted = false;
+  #isPollPending = false;
 
   constructor(read: (afterRevision: number) => Promise<HistoryPage>) {
     this.#read = read;
@@ -41,15 +41,15 @@ export class Followers {
 
   /** Reads new changes and delivers them. Never rejects: errors go to the watchers. */
   async poll(): Promise<void> {
-    this.#isWanted = true;
+    this.#isPollPending = true;
     if (this.#isReading) return;
     this.#isReading = true;
-    while (this.#isWanted && this.#cursors.size > 0) {
+    while (this.#isPollPending && this.#cursors.size > 0) {
       const cursors = [...this.#cursors];
-      this.#isWanted = false;
+      this.#isPollPending = false;
       try {
-        const page = await this.#read(cursors.reduce((least, { revision }) => Math.min(least, revision), Infinity));
-        if (page.hasMore) this.#isWanted = true;
+        const page = await this.#read(cursors.reduce((min, { revision }) => Math.min(min, revision), Infinity));
+        if (page.hasMore) this.#isPollPending = true;
         for (const cursor of cursors) this.#advance(cursor, page);
       } catch (error) {
         for (const cursor of cursors) this.#fail(cursor, ClusterError.from(error, 'unavailable'));
@@ -66,8 +66,8 @@ export class Followers {
       );
     }
     for (const { revision, changes } of history) {
-      const wanted = revision > cursor.revision ? changes.filter(({ path }) => isWithin(path, cursor.path)) : [];
-      if (wanted.length > 0 && this.#cursors.has(cursor)) cursor.follower.changed(revision, wanted);
+      const matching = revision > cursor.revision ? changes.filter(({ path }) => isWithin(path, cursor.path)) : [];
+      if (matching.length > 0 && this.#cursors.has(cursor)) cursor.follower.changed(revision, matching);
     }
     cursor.revision = Math.max(cursor.revision, end);
   }

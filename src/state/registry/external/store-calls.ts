@@ -17,8 +17,8 @@ export function resultUnknown(store: string, cause: unknown): ClusterError {
  * Applies a timeout to a store call, because a hung server does not close its connections. The timeout error has no
  * code, because only the caller knows whether the call may have run.
  */
-export function awaitStore<T>(clock: Clock, timeoutMs: number, answer: Promise<T>): Promise<T> {
-  return within(clock, timeoutMs, answer, () => new Error(`no answer within ${timeoutMs} ms`));
+export function awaitStore<T>(clock: Clock, timeoutMs: number, response: Promise<T>): Promise<T> {
+  return within(clock, timeoutMs, response, () => new Error(`no answer within ${timeoutMs} ms`));
 }
 
 /** Runs `work` repeatedly, with `pauseMs` between runs. Returns a function that stops it. */

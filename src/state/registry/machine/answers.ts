@@ -39,7 +39,7 @@ export interface Result {
 }
 
 /** A message from a voter to a client. */
-export type Answer =
+export type VoterResponse =
   | Result
   | {
       readonly type: 'changes';
@@ -50,45 +50,45 @@ export type Answer =
   | { readonly type: 'error'; readonly id: number; readonly code: ErrorCode; readonly message: string }
   | { readonly type: 'status'; readonly id: number; readonly status: VoterStatus };
 
-const answerTypes = ['result', 'changes', 'error', 'status'] as const;
+const responseTypes = ['result', 'changes', 'error', 'status'] as const;
 
 /** Appends a response to a message, which can hold several. */
-export function writeAnswer(writer: ByteWriter, answer: Answer): void {
+export function writeResponse(writer: ByteWriter, response: VoterResponse): void {
   if (writer.length === 0) writer.u8(messageKinds.answers);
-  writer.u8(answerTypes.indexOf(answer.type));
-  writer.varint(answer.id);
-  switch (answer.type) {
+  writer.u8(responseTypes.indexOf(response.type));
+  writer.varint(response.id);
+  switch (response.type) {
     case 'result':
-      writer.varint(answer.value);
-      writer.u8(answer.listing === undefined ? 0 : 1);
-      if (answer.listing === undefined) return;
-      writer.varint(answer.listing.revision);
-      writeList(writer, answer.listing.entries, (entry) => writeKey(writer, entry));
+      writer.varint(response.value);
+      writer.u8(response.listing === undefined ? 0 : 1);
+      if (response.listing === undefined) return;
+      writer.varint(response.listing.revision);
+      writeList(writer, response.listing.entries, (entry) => writeKey(writer, entry));
       return;
     case 'changes':
-      writer.varint(answer.revision);
-      writeList(writer, answer.changes, (change) => writeChange(writer, change));
+      writer.varint(response.revision);
+      writeList(writer, response.changes, (change) => writeChange(writer, change));
       return;
     case 'error':
-      writer.text(answer.code);
-      writer.text(answer.message);
+      writer.text(response.code);
+      writer.text(response.message);
       return;
     case 'status':
-      writeStatus(writer, answer.status);
+      writeStatus(writer, response.status);
   }
 }
 
 /** Returns `undefined` for a malformed message. */
-export function decodeAnswers(bytes: Uint8Array): readonly Answer[] | undefined {
+export function decodeResponses(bytes: Uint8Array): readonly VoterResponse[] | undefined {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== messageKinds.answers) return undefined;
-  const answers: Answer[] = [];
-  while (reader.ok && reader.remaining > 0) answers.push(readAnswer(reader));
-  return reader.ok ? answers : undefined;
+  const responses: VoterResponse[] = [];
+  while (reader.ok && reader.remaining > 0) responses.push(readResponse(reader));
+  return reader.ok ? responses : undefined;
 }
 
-function readAnswer(reader: ByteReader): Answer {
-  const type = answerTypes[reader.u8()];
+function readResponse(reader: ByteReader): VoterResponse {
+  const type = responseTypes[reader.u8()];
   const id = reader.varint();
   if (type === 'result') {
     const value = reader.varint();

@@ -51,8 +51,8 @@ export class ChangeFeed {
     for (const half of [this.#older, this.#newer]) {
       const first = half.findLastIndex(({ revision }) => revision <= afterRevision) + 1;
       for (const { revision, changes } of half.slice(first)) {
-        const wanted = changes.filter(({ path }) => isWithin(path, root));
-        if (wanted.length > 0) listener(revision, wanted);
+        const matching = changes.filter(({ path }) => isWithin(path, root));
+        if (matching.length > 0) listener(revision, matching);
       }
     }
     const own: ChangeListener = (revision, changes) => {
@@ -72,8 +72,8 @@ export class ChangeFeed {
         if (this.#listeners.has(root) && byRoot.get(root)?.push(change) === undefined) byRoot.set(root, [change]);
       }
     }
-    for (const [root, wanted] of byRoot) {
-      for (const listener of this.#listeners.get(root) ?? []) listener(revision, wanted);
+    for (const [root, matching] of byRoot) {
+      for (const listener of this.#listeners.get(root) ?? []) listener(revision, matching);
     }
   }
 }

@@ -35,8 +35,8 @@ export function planCommits(view: StoreView, commits: readonly RegistryCommit[])
     for (const write of commit.writes) {
       const { path } = write;
       if (write.type === 'put') {
-        const lasting = { path, value: write.value, revision, created: get(path)?.created ?? revision };
-        const entry = write.session === undefined ? lasting : { ...lasting, session: write.session };
+        const persistent = { path, value: write.value, revision, created: get(path)?.created ?? revision };
+        const entry = write.session === undefined ? persistent : { ...persistent, session: write.session };
         keys.set(path, entry);
         changes.push({ type: 'put', ...entry });
       } else if (get(path) !== undefined) {

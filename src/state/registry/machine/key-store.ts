@@ -67,8 +67,8 @@ export class KeyStore {
       if (old !== undefined) this.#forget(old);
       if (write.type === 'put') {
         const { value, session } = write;
-        const lasting = { path, value, revision, created: old?.created ?? revision };
-        const entry = session === undefined ? lasting : { ...lasting, session };
+        const persistent = { path, value, revision, created: old?.created ?? revision };
+        const entry = session === undefined ? persistent : { ...persistent, session };
         this.#set(entry);
         changes.push({ type: 'put', ...entry });
       } else if (old !== undefined) {

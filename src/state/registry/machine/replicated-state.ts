@@ -15,7 +15,7 @@ export type Outcome = number | 'full' | 'forgotten';
 export const stateLimits = { bytesMax: 0x0800_0000, clientsMax: 10_000 } as const;
 
 /** The cached results of one client, by command id, which deduplicate its retries. */
-interface ClientMemory {
+interface ClientResults {
   /** The client waits for no command with a lower id, so those results are evicted. */
   lowestId: number;
   /** Log index of the client's latest batch. */
@@ -37,7 +37,7 @@ export function sessionId(client: string, commandId: number): string {
 export class ReplicatedState {
   readonly store: KeyStore;
   /** Result caches by client id, least recently active first. */
-  readonly #clients = new Map<string, ClientMemory>();
+  readonly #clients = new Map<string, ClientResults>();
   /** The highest `lastIndex` of any evicted client. */
   #forgottenIndex = 0;
 
@@ -52,7 +52,7 @@ export class ReplicatedState {
     const sessions = readList(reader, () => [reader.text(nameBytesMax), reader.varint()] as const);
     const state = new ReplicatedState(new KeyStore({ revision, sessions, entries: readList(reader, readKey) }));
     state.#forgottenIndex = reader.varint();
-    readList(reader, () => state.#clients.set(reader.text(nameBytesMax), readMemory(reader)));
+    readList(reader, () => state.#clients.set(reader.text(nameBytesMax), readClientResults(reader)));
     if (reader.ok && reader.remaining === 0) return state;
     throw new ClusterError('damaged', 'a snapshot of the registry cannot be read');
   }
@@ -67,9 +67,9 @@ export class ReplicatedState {
     });
     writeList(writer, entries, (entry) => writeKey(writer, entry));
     writer.varint(this.#forgottenIndex);
-    writeList(writer, [...this.#clients], ([client, memory]) => {
+    writeList(writer, [...this.#clients], ([client, cache]) => {
       writer.text(client);
-      writeMemory(writer, memory);
+      writeClientResults(writer, cache);
     });
     return writer.view();
   }
@@ -89,28 +89,28 @@ export class ReplicatedState {
     }
   }
 
-  #remember(index: number, { client, lowestId }: CommandBatch): ClientMemory {
+  #remember(index: number, { client, lowestId }: CommandBatch): ClientResults {
     const clients = this.#clients;
-    const memory: ClientMemory = clients.get(client) ?? {
+    const cache: ClientResults = clients.get(client) ?? {
       lowestId,
       lastIndex: index,
       sinceIndex: this.#forgottenIndex,
       results: new Map(),
     };
     clients.delete(client);
-    clients.set(client, memory);
-    memory.lastIndex = index;
-    memory.lowestId = Math.max(memory.lowestId, lowestId);
-    for (const id of memory.results.keys()) {
-      if (id >= memory.lowestId) break;
-      memory.results.delete(id);
+    clients.set(client, cache);
+    cache.lastIndex = index;
+    cache.lowestId = Math.max(cache.lowestId, lowestId);
+    for (const id of cache.results.keys()) {
+      if (id >= cache.lowestId) break;
+      cache.results.delete(id);
     }
     for (const [oldest, { lastIndex }] of clients) {
       if (clients.size <= stateLimits.clientsMax) break;
       clients.delete(oldest);
       this.#forgottenIndex = lastIndex;
     }
-    return memory;
+    return cache;
   }
 
   #run(client: string, command: Command): number | 'full' {
@@ -125,14 +125,14 @@ export class ReplicatedState {
    * locks still work in a full registry.
    */
   #hasSpace({ writes }: RegistryCommit): boolean {
-    const share = this.store.bytes / stateLimits.bytesMax;
+    const usage = this.store.bytes / stateLimits.bytesMax;
     return (
-      share < 1 || writes.every((write) => write.type === 'delete' || (write.session !== undefined && share < 1.25))
+      usage < 1 || writes.every((write) => write.type === 'delete' || (write.session !== undefined && usage < 1.25))
     );
   }
 }
 
-function writeMemory(writer: ByteWriter, { lowestId, lastIndex, sinceIndex, results }: ClientMemory): void {
+function writeClientResults(writer: ByteWriter, { lowestId, lastIndex, sinceIndex, results }: ClientResults): void {
   for (const count of [lowestId, lastIndex, sinceIndex]) writer.varint(count);
   writeList(writer, [...results], ([id, result]) => {
     writer.varint(id);
@@ -140,7 +140,7 @@ function writeMemory(writer: ByteWriter, { lowestId, lastIndex, sinceIndex, resu
   });
 }
 
-function readMemory(reader: ByteReader): ClientMemory {
+function readClientResults(reader: ByteReader): ClientResults {
   const head = { lowestId: reader.varint(), lastIndex: reader.varint(), sinceIndex: reader.varint() };
   const results = readList(reader, () => {
     const [id, result] = [reader.varint(), reader.varint()];

@@ -2,7 +2,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import type { KeyStore } from './key-store.js';
 
 /** A longer interval between two checks means that the leader's process was stalled. */
-const stillMs = 1000;
+const stallMs = 1000;
 
 /**
  * Tracks when sessions expire. The deadlines exist only on the leader, and a new leader gives every session its full
@@ -32,10 +32,10 @@ export class SessionDeadlines {
 
   /** Returns the expired sessions. Each is returned at every check until it is closed. */
   check(now: MonotonicMs): readonly string[] {
-    const stoodStill = now - this.#checkedAt > stillMs;
+    const wasStalled = now - this.#checkedAt > stallMs;
     this.#checkedAt = now;
     // After a stall, skip one check, so that renewals waiting in the sockets are read first.
-    if (stoodStill) return [];
+    if (wasStalled) return [];
     for (const id of this.#deadlines.keys()) if (!this.#sessions.has(id)) this.#deadlines.delete(id);
     const ending: string[] = [];
     for (const id of this.#sessions.keys()) {

@@ -7,7 +7,7 @@ import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
 
 /** The placeholder that is shown instead of a secret. If it is passed back to `apply`, the stored value is retained. */
-export const hiddenText = '!hidden secret';
+export const hiddenPlaceholder = '!hidden secret';
 
 /** Number of tokens or path steps to process between pauses, which takes a few milliseconds. */
 const stepsPerSlice = 4000;
@@ -30,10 +30,10 @@ export function showResource(resource: StoredResource, fields?: Field): Sliced<s
 export function* hideSecrets(source: string, fields: Field | undefined, namesVariables = true): Sliced<string> {
   const [document] = parseYaml(source);
   if (document === undefined) return source;
-  const isFull = countSteps(stepsPerSlice);
+  const isSliceDone = countSteps(stepsPerSlice);
   const secrets = new Set<Scalar>();
   for (const [path, value] of scalarsOf(document)) {
-    if (isFull(1 + path.length)) yield;
+    if (isSliceDone(1 + path.length)) yield;
     const text = value.source ?? '';
     const isOnlyName = value.tag === '!file' || (namesVariables && onlyVariable.test(text));
     if (isOnlyName || text === '' || typeof value.value === 'boolean') continue;
@@ -42,7 +42,7 @@ export function* hideSecrets(source: string, fields: Field | undefined, namesVar
   return yield* hideComments(
     replaceRanges(
       source,
-      Array.from(secrets, (value) => [rangeOf(value, source), hiddenText]),
+      Array.from(secrets, (value) => [rangeOf(value, source), hiddenPlaceholder]),
     ),
   );
 }
@@ -72,16 +72,16 @@ const assignsSecret =
 
 /** Hides comments that appear to contain a secret, because people leave old passwords there. */
 function* hideComments(source: string): Sliced<string> {
-  const isFull = countSteps(stepsPerSlice);
+  const isSliceDone = countSteps(stepsPerSlice);
   if (!source.includes('#')) return source;
   let result = '';
-  let isText = false;
+  let isScalarNext = false;
   for (const token of new Lexer().lex(source)) {
     // The lexer inserts control tokens. U+001F announces a scalar, which may begin with `#`.
-    const isSecretComment = !isText && token.startsWith('#') && assignsSecret.test(token);
+    const isSecretComment = !isScalarNext && token.startsWith('#') && assignsSecret.test(token);
     if (!lexerMarks.has(token)) result += isSecretComment ? '# hidden' : token;
-    isText = token === '\u001F';
-    if (isFull()) yield;
+    isScalarNext = token === '\u001F';
+    if (isSliceDone()) yield;
   }
   return result;
 }

@@ -56,16 +56,16 @@ export async function findAbleToRead(
 ): Promise<readonly string[] | undefined> {
   if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
   const all = await instances();
-  const able = findCapable(all, byTag(variablesTag));
-  if (able.length === all.length) return undefined;
+  const capable = findCapable(all, byTag(variablesTag));
+  if (capable.length === all.length) return undefined;
   const secret = await (await import('./legacy-secrets.js')).findVariableSecret(sources);
   if (secret === undefined) return undefined;
-  if (able.length > 0) return able;
-  const todo = 'upgrade the nodes first, or give the secret by !file';
-  throw new ClusterError('incompatible', `${secret} has a placeholder, and no node reads variables yet; ${todo}`);
+  if (capable.length > 0) return capable;
+  const advice = 'upgrade the nodes first, or give the secret by !file';
+  throw new ClusterError('incompatible', `${secret} has a placeholder, and no node reads variables yet; ${advice}`);
 }
 
-function requireNodes(able: readonly string[], deed: string): readonly string[] {
-  if (able.length > 0) return able;
-  throw new ClusterError('incompatible', `no node can ${deed} yet: upgrade the nodes first`, { ran: false });
+function requireNodes(capable: readonly string[], action: string): readonly string[] {
+  if (capable.length > 0) return capable;
+  throw new ClusterError('incompatible', `no node can ${action} yet: upgrade the nodes first`, { ran: false });
 }

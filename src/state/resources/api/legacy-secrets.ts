@@ -33,7 +33,7 @@ export async function findVariableSecret(sources: readonly ResourceSource[]): Pr
     const kind = kindOf(resource.id);
     const secrets = olderSecrets.get(kind);
     if (secrets === undefined) continue;
-    for (const [path, text] of textsOf(openDocument(resource).texts, [])) {
+    for (const [path, text] of stringsOf(openDocument(resource).texts, [])) {
       const names = path.map(simplify).join('.');
       const isVariable = secrets.test(names) && !isPlainSecret(text);
       const isNewForm = kind === 'rule' ? text.includes('${RULE_') : /^logins\.headers\..*\.env$/.test(names);
@@ -44,8 +44,8 @@ export async function findVariableSecret(sources: readonly ResourceSource[]): Pr
 }
 
 /** Yields each string in a value, with the names of its enclosing fields. */
-function* textsOf(value: unknown, path: readonly string[]): Generator<readonly [readonly string[], string]> {
+function* stringsOf(value: unknown, path: readonly string[]): Generator<readonly [readonly string[], string]> {
   if (typeof value === 'string') yield [path, value];
-  else if (Array.isArray(value)) for (const item of value) yield* textsOf(item, path);
-  else if (isRecord(value)) for (const [name, part] of Object.entries(value)) yield* textsOf(part, [...path, name]);
+  else if (Array.isArray(value)) for (const item of value) yield* stringsOf(item, path);
+  else if (isRecord(value)) for (const [name, part] of Object.entries(value)) yield* stringsOf(part, [...path, name]);
 }

@@ -1,7 +1,7 @@
 import type { ResourceChange } from '../api.js';
 
 /** Describes the data that a change deletes, for the command line and the console. */
-export function changeToLossTexts({ deletes = [], undoUntilMs, undoBy }: ResourceChange): readonly string[] {
+export function describeLosses({ deletes = [], undoUntilMs, undoBy }: ResourceChange): readonly string[] {
   const way = undoBy === 'apply' ? 'applying the earlier limits' : 'a rollback';
   const undo =
     undoUntilMs === undefined ? 'this cannot be undone' : `${way} within a day undoes this, unless a disk runs low`;

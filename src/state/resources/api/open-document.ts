@@ -10,7 +10,7 @@ import type { ResourceFault } from '../api.js';
 import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.js';
 
 /** An error whose line number counts from the beginning of its document. */
-export type DocumentFault = Omit<ResourceFault, 'file'>;
+export type DocumentError = Omit<ResourceFault, 'file'>;
 
 const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'needs']);
 
@@ -83,27 +83,27 @@ export function contentOf(file: ResourceFile | undefined): string | Uint8Array |
  * Finds the position of an error in a document. The error's `details` may supply exact positions, or the paths of
  * fields.
  */
-export function locateError(source: string, error: unknown): readonly DocumentFault[] {
+export function locateError(source: string, error: unknown): readonly DocumentError[] {
   const details = readField(error, 'details');
-  if (Array.isArray(details) && details.length > 0 && details.every(isFault)) return details;
+  if (Array.isArray(details) && details.length > 0 && details.every(isDocumentError)) return details;
   const message = withoutCode(errorText(error));
   const document = parseOne(source);
   const { contents } = document.tree;
-  const offset = findNamed(contents, message, true)?.offset ?? contents?.range[0] ?? 0;
-  const faults = Array.isArray(details) ? details.map(atItsField) : [];
-  return document.locate({ details: faults }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
+  const offset = findMention(contents, message, true)?.offset ?? contents?.range[0] ?? 0;
+  const errors = Array.isArray(details) ? details.map(moveToListName) : [];
+  return document.locate({ details: errors }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
 }
 
 /** Moves a type error in a list item to the name of the list. The message includes the item's number. */
-function atItsField(fault: unknown): unknown {
-  const path = readField(fault, 'path');
-  if (!Array.isArray(path) || readField(fault, 'about') !== 'type') return fault;
+function moveToListName(detail: unknown): unknown {
+  const path = readField(detail, 'path');
+  if (!Array.isArray(path) || readField(detail, 'about') !== 'type') return detail;
   const end = path.findLastIndex((step) => typeof step === 'string') + 1;
-  return { message: readField(fault, 'message'), path: path.slice(0, end) };
+  return { message: readField(detail, 'message'), path: path.slice(0, end) };
 }
 
 /** Whether an error detail has a position and a message. */
-export function isFault(value: unknown): value is DocumentFault {
+export function isDocumentError(value: unknown): value is DocumentError {
   return ['line', 'column', 'message'].every((name) => readField(value, name) !== undefined);
 }
 
@@ -117,7 +117,7 @@ interface Mention {
 /**
  * Finds the field or list item that the message mentions first, or a nested part of it that the message also mentions.
  */
-function findNamed(node: unknown, message: string, isRoot = false): Mention | undefined {
+function findMention(node: unknown, message: string, isRoot = false): Mention | undefined {
   if (isScalar(node)) {
     const text = (node.source ?? '').slice(0, 200);
     if (text === '' || !message.includes(text)) return undefined;
@@ -126,13 +126,15 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
     return index < 0 ? undefined : { index, offset: node.range?.[0] ?? 0 };
   }
   if (isPair(node)) {
-    const key = findNamed(node.key, message);
-    const inner = isScalar(node.value) ? undefined : findNamed(node.value, message);
+    const key = findMention(node.key, message);
+    const inner = isScalar(node.value) ? undefined : findMention(node.value, message);
     return key === undefined ? inner : { index: key.index, offset: (inner ?? key).offset };
   }
   if (!isCollection(node)) return undefined;
   // Many messages contain the word "name". They refer to a common field only if they begin with it.
   const isMeant = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
   const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
-  return items.flatMap((item) => findNamed(item, message) ?? []).toSorted((left, right) => left.index - right.index)[0];
+  return items
+    .flatMap((item) => findMention(item, message) ?? [])
+    .toSorted((left, right) => left.index - right.index)[0];
 }

@@ -8,7 +8,7 @@ import type { Requester, OperationRequest } from '../../../host/operations/opera
 import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';
 import type { ConnectionTest } from '../../../host/resource-kind.js';
 import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
-import { noRegistryText } from '../node-resources.js';
+import { noRegistryMessage } from '../node-resources.js';
 import { findAbleToCompare, findAbleToRead, findAbleToTest, type Instances, requireGraces } from './legacy-routing.js';
 
 /**
@@ -18,7 +18,7 @@ import { findAbleToCompare, findAbleToRead, findAbleToTest, type Instances, requ
 export const resourceService = {
   name: 'scalebus.resources',
   version: '1.0.0',
-  absent: { code: 'not-found', text: noRegistryText, waitMs: 2000 },
+  absent: { code: 'not-found', text: noRegistryMessage, waitMs: 2000 },
 } as const;
 
 /** The `before` input, which applies documents only if the resources are still as their author saw them. */

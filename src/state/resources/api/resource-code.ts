@@ -18,7 +18,7 @@ export async function importCode(
   field: string,
   codeKey: string | undefined,
 ): Promise<object> {
-  const refuse = (why: string): ClusterError => new ClusterError('unauthorized', `${field}: ${why}`);
+  const refuse = (reason: string): ClusterError => new ClusterError('unauthorized', `${field}: ${reason}`);
   const name = String(readAnySpelling(texts, field));
   const file = files.get(name);
   if (file === undefined) throw new ClusterError('invalid-options', `${field}: give a module, such as !file meter.js`);
@@ -33,7 +33,10 @@ export async function importCode(
     return exported;
   } catch (error) {
     // The error contains the whole module as its URL, so it is not attached as the cause.
-    const why = errorText(error).replaceAll(url, name);
-    throw new ClusterError('invalid-options', `${field}: ${why}; give one ES module that imports only node: modules`);
+    const reason = errorText(error).replaceAll(url, name);
+    throw new ClusterError(
+      'invalid-options',
+      `${field}: ${reason}; give one ES module that imports only node: modules`,
+    );
   }
 }

@@ -4,7 +4,7 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml } from '../../../config/yaml.js';
-import { refuseFaults } from '../read-sources.js';
+import { combineErrors } from '../read-sources.js';
 import type { ResourceFile } from '../../../host/resource-kind.js';
 import type { ResourceSource } from '../api.js';
 import { signCode } from './resource-code.js';
@@ -48,7 +48,7 @@ async function readSource(file: string, codeKey: string | undefined): Promise<Re
   const read = decodeTextFile(await readBytes(file));
   if (read.kind !== 'text') {
     const { line, column, expected, found } = read;
-    throw refuseFaults([{ file, line, column, message: `expected ${expected}, found ${found}` }]);
+    throw combineErrors([{ file, line, column, message: `expected ${expected}, found ${found}` }]);
   }
   const files = new Map<string, ResourceFile>();
   const documents = read.text.includes('!file') ? [...parseYaml(read.text)] : [];
@@ -56,7 +56,7 @@ async function readSource(file: string, codeKey: string | undefined): Promise<Re
     try {
       if (!files.has(name)) files.set(name, await readAttached(resolve(dirname(file), name), codeKey));
     } catch (error) {
-      throw refuseFaults([{ file, line, column, message: `${name} cannot be read: ${errorText(error)}` }]);
+      throw combineErrors([{ file, line, column, message: `${name} cannot be read: ${errorText(error)}` }]);
     }
   }
   return { file, text: read.text, files: Object.fromEntries(files) };

@@ -1,2 +1,2 @@
 /** All API tokens are registry keys directly below this path. */
-export const tokenFolder = '/scalebus/tokens';
+export const tokensPath = '/scalebus/tokens';

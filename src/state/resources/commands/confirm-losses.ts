@@ -5,7 +5,7 @@ import { readCommitOptions } from '../api/resource-changes.js';
 import { changeToLines } from './resource-lines.js';
 
 /** Timeout of the prompt. A script may have inherited the terminal, and must not hang on it. */
-const answerMs = 30_000;
+const promptTimeoutMs = 30_000;
 
 /**
  * Returns the input of a commit, after prompting a user at a terminal if it deletes stored data. Declining rejects with
@@ -27,10 +27,10 @@ export async function confirmLosses<Input>(
   const losing = changes.filter(({ deletes }) => deletes !== undefined);
   for (const line of losing.flatMap((change) => changeToLines(change))) terminal.note(line);
   if (losing.length === 0) return toInput(options);
-  const goesOn = options.purge !== true;
-  const question = `Delete this data? Without an answer in ${answerMs / 1000} s, the command ${goesOn ? 'continues' : 'ends'}.`;
-  const answer = await terminal.confirm(question, answerMs);
-  if (answer === undefined) terminal.note('nobody has answered');
-  if (answer ?? goesOn) return toInput(options);
+  const continuesOnTimeout = options.purge !== true;
+  const prompt = `Delete this data? Without an answer in ${promptTimeoutMs / 1000} s, the command ${continuesOnTimeout ? 'continues' : 'ends'}.`;
+  const reply = await terminal.confirm(prompt, promptTimeoutMs);
+  if (reply === undefined) terminal.note('nobody has answered');
+  if (reply ?? continuesOnTimeout) return toInput(options);
   throw new ClusterError('cancelled', 'nothing was changed');
 }

@@ -11,7 +11,7 @@ import type {
 } from '../api.js';
 import { type Concern, listNames, mergeWeakPoints } from '../../../host/concerns.js';
 import { mergeLags } from '../../../host/lag.js';
-import { changeToLossTexts } from '../api/loss-texts.js';
+import { describeLosses } from '../api/loss-texts.js';
 
 /** If more resources, warnings or lags than this have the same message, they share one line. */
 const repeatsMax = 3;
@@ -51,7 +51,7 @@ export function reportToLines(report: NodeReport): readonly string[] {
   if (state === 'unused') {
     return [
       `${node}: runs no resources, because it has no registry or is of an older release`,
-      ...concernsToLines(concerns),
+      ...warningsToLines(concerns),
     ];
   }
   const head =
@@ -68,13 +68,13 @@ export function reportToLines(report: NodeReport): readonly string[] {
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
       return { name: 'id' in one ? one.id : one.name, lines: [` ${word}${reason === undefined ? '' : `: ${reason}`}`] };
     });
-  return [`${node}: ${head}`, ...findingsToLines(details), ...concernsToLines(concerns)];
+  return [`${node}: ${head}`, ...findingsToLines(details), ...warningsToLines(concerns)];
 }
 
 /** Formats each warning with its remedy, indented. */
-export function concernsToLines(concerns: readonly Concern[]): readonly string[] {
+export function warningsToLines(warnings: readonly Concern[]): readonly string[] {
   return findingsToLines(
-    concerns.map(({ kind, subject, message, remedy }) => ({
+    warnings.map(({ kind, subject, message, remedy }) => ({
       name: subject,
       lines: [` ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`, `    ${remedy}`],
     })),
@@ -158,7 +158,7 @@ export function differenceToLines(difference: ResourceDifference): readonly stri
 
 /** Formats a change, with what it breaks and deletes. */
 export function changeToLines(change: ResourceChange): readonly string[] {
-  const effects = [...(change.breaks ?? []).map((text) => `breaks ${text}`), ...changeToLossTexts(change)];
+  const effects = [...(change.breaks ?? []).map((text) => `breaks ${text}`), ...describeLosses(change)];
   return [changeToText(change), ...effects.map((text) => pc.yellow(`! ${escapeControls(text)}`))];
 }
 

@@ -49,10 +49,10 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
   const [name, ...others] = obstacles.length > 0 ? tenants : tenants.filter((one) => counts.has(one));
   if (name === undefined) return;
   const has = counts.get(name);
-  const why = has === undefined ? `may have data (${obstacles[0]})` : `has data (${listNames(Object.keys(has))})`;
+  const reason = has === undefined ? `may have data (${obstacles[0]})` : `has data (${listNames(Object.keys(has))})`;
   const remedy = `run scalebus tenant restore ${name} if it is the same customer, or else delete the data with scalebus tenant remove ${name}`;
   const more = others.length === 0 ? '' : `; do the same for ${listNames(others)}`;
-  throw new ClusterError('conflict', `the deleted tenant ${name} ${why}: ${remedy}${more}`, { ran: false });
+  throw new ClusterError('conflict', `the deleted tenant ${name} ${reason}: ${remedy}${more}`, { ran: false });
 }
 
 /**
@@ -62,8 +62,8 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
 export async function warnOfData(host: FeatureHost, tenants: readonly string[]): Promise<void> {
   if (tenants.length === 0) return;
   for (const [tenant, has] of (await searchCluster(host, { tenants }, warningMs)).counts) {
-    const text =
+    const message =
       'the name of a new tenant has data, which the tenant now gets; that is right after scalebus tenant restore; if it is of another customer, run scalebus tenant remove and apply it again';
-    host.parts.logger.warn(text, { tenant, has: listNames(Object.keys(has)) });
+    host.parts.logger.warn(message, { tenant, has: listNames(Object.keys(has)) });
   }
 }

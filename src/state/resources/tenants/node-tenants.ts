@@ -9,16 +9,16 @@ import { readSources } from '../read-sources.js';
 import { kindOf, tenantOf } from '../stored-resource.js';
 import { tenantToMarker } from './deleted-tenants.js';
 import { searchCluster } from './search-cluster.js';
-import { checkName, noTenant, ownerOf, refuseRemoving, withoutTenant } from './tenant-phases.js';
+import { checkName, createUnknownTenantError, ownerOf, refuseRemoving, withoutTenant } from './tenant-phases.js';
 import { type TenantDeps, TenantRemover } from './tenant-remover.js';
 import { findOlderNodes, type TenantReport, type TenantRow } from './tenant-wires.js';
 
 /** Timeout of a search for a tenant's data. It is short, because an operator waits for the result. */
-const searchMs = 5000;
+const searchTimeoutMs = 5000;
 /**
  * How long a tenant's clients must be throttled before a warning is raised. Shorter waits are normal during a burst.
  */
-const heldBackMs = 2000;
+const throttledMinMs = 2000;
 const waitCauses: Readonly<Record<WaitCause, { readonly reason: string; readonly remedy: string }>> = {
   steps: { reason: 'its rules lack steps', remedy: 'Send fewer messages, or make the rules simpler.' },
   answers: {
@@ -41,7 +41,7 @@ export class NodeTenants {
     this.#deps = deps;
     this.#digest = digest;
     this.remover = new TenantRemover(deps);
-    healthOf(deps.host).addCheck(() => [...this.#findOpenDoors(), ...this.#findHeldBack()]);
+    healthOf(deps.host).addCheck(() => [...this.#findOlderNodeWarnings(), ...this.#findThrottlingWarnings()]);
   }
 
   async list(): Promise<readonly TenantRow[]> {
@@ -60,7 +60,7 @@ export class NodeTenants {
     const { resources } = (await mirror.current()).log;
     const resource = resources.get(`tenant/${name}`);
     const revision = resource?.phase === 'removing' ? resource.revision : undefined;
-    const { counts, obstacles } = await searchCluster(host, { tenants: [name], revision }, searchMs);
+    const { counts, obstacles } = await searchCluster(host, { tenants: [name], revision }, searchTimeoutMs);
     const has = { ...counts.get(name) };
     const marker = await host.api(registry).get(tenantToMarker(name));
     const withoutDocument = counts.has(name) || marker !== undefined ? 'deleted' : 'absent';
@@ -75,12 +75,12 @@ export class NodeTenants {
 
   async setSuspended(name: string, isSuspended: boolean): Promise<ResourceCommit> {
     checkName(name);
-    if (isSuspended) this.#requireNewNodes();
+    if (isSuspended) this.#requireUpgradedNodes();
     const id = `tenant/${name}`;
     return this.#deps.editor.change(`${isSuspended ? 'suspend' : 'resume'} ${id}`, (resources) => {
       refuseRemoving([{ id }], resources);
       const known = resources.get(id);
-      if (known === undefined) throw noTenant(name);
+      if (known === undefined) throw createUnknownTenantError(name);
       return new Map(resources).set(id, { ...known, phase: isSuspended ? 'suspended' : undefined });
     });
   }
@@ -92,7 +92,7 @@ export class NodeTenants {
   async restore(name: string): Promise<TenantReport> {
     const { host, mirror } = this.#deps;
     const report = await this.info(name);
-    if (report.state === 'absent' && report.obstacles.length === 0) throw noTenant(name);
+    if (report.state === 'absent' && report.obstacles.length === 0) throw createUnknownTenantError(name);
     refuseRemoving([{ id: `tenant/${name}` }], mirror.log.resources);
     if (report.state === 'deleted') await host.api(registry).delete(tenantToMarker(name));
     return report;
@@ -104,9 +104,9 @@ export class NodeTenants {
    */
   async remove(name: string, isConfirmed: boolean): Promise<TenantReport> {
     const report = await this.info(name);
-    if (report.state === 'absent' && report.obstacles.length === 0) throw noTenant(name);
+    if (report.state === 'absent' && report.obstacles.length === 0) throw createUnknownTenantError(name);
     if (!isConfirmed) return report;
-    this.#requireNewNodes();
+    this.#requireUpgradedNodes();
     const id = `tenant/${name}`;
     const { drafts } = await readSources([{ file: id, text: `kind: tenant\nname: '${name}'\n` }], this.#digest);
     // A deleted tenant has no resource, so create a minimal one, which reserves the name while its data is removed.
@@ -122,15 +122,15 @@ export class NodeTenants {
     return { ...report, state: 'removing' };
   }
 
-  #requireNewNodes(): void {
+  #requireUpgradedNodes(): void {
     const older = findOlderNodes(this.#deps.host.rpc.instances(resourceService.name));
     if (older.length === 0) return;
     const text = `upgrade these nodes first, because they cannot suspend or remove a tenant: ${listNames(older)}`;
     throw new ClusterError('incompatible', text, { ran: false });
   }
 
-  #findHeldBack(): readonly Concern[] {
-    const heldBack = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(heldBackMs);
+  #findThrottlingWarnings(): readonly Concern[] {
+    const heldBack = tenantTurnsOf(this.#deps.host.environment.clock).findHeldBack(throttledMinMs);
     return heldBack.map(({ tenant, cause }) => ({
       kind: 'at-risk',
       tenant,
@@ -141,7 +141,7 @@ export class NodeTenants {
   }
 
   /** Warns if a node of an older release, which would admit suspended tenants, has joined after a suspension. */
-  #findOpenDoors(): readonly Concern[] {
+  #findOlderNodeWarnings(): readonly Concern[] {
     const { host, mirror } = this.#deps;
     const older = findOlderNodes(host.rpc.instances(resourceService.name));
     if (older.length === 0 || ![...mirror.log.resources.values()].some(({ phase }) => phase !== undefined)) return [];

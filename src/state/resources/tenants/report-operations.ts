@@ -9,7 +9,7 @@ import { flag, optional, toggle, nonNegativeInteger } from '../../../host/operat
 import { defineOperation } from '../../../host/operations/operation.js';
 import { notForTenants, unchanged } from '../../../host/operations/tenant-call.js';
 import type { QuotaUse } from '../../../host/tenant-part.js';
-import { type TenantWish, tenantWires as wires, type UsageReport } from './tenant-wires.js';
+import { type TenantRequest, tenantWires as wires, type UsageReport } from './tenant-wires.js';
 import { usageToCells } from './usage-days.js';
 
 const name = optional('the name of the tenant; the login of a tenant needs none');
@@ -18,7 +18,7 @@ const to = flag('--to <DAY>', 'the last day; today by default');
 const search = flag('--search <TEXT>', 'a part of user, action, subject or result');
 const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', nonNegativeInteger);
 /** Handling of a tenant's login. The input is restricted to its own `name`, so the output needs no filtering. */
-const tenants = { input: toOwnWish, output: unchanged, isLocal: true } as const;
+const tenants = { input: restrictToTenant, output: unchanged, isLocal: true } as const;
 
 /**
  * Operations that report usage, quotas and audit entries. The operator can query any tenant, and a tenant only itself.
@@ -90,7 +90,7 @@ export const reportOperations = [
   }),
 ];
 
-function toOwnWish<Wish extends TenantWish>(given: Wish, tenant: string): Wish {
+function restrictToTenant<Input extends TenantRequest>(given: Input, tenant: string): Input {
   if (given.name !== undefined && given.name !== tenant) throw notForTenants();
   return { ...given, name: tenant };
 }
@@ -116,10 +116,10 @@ function alignCells(cells: readonly (readonly string[])[]): readonly string[] {
   return cells.map((row) => row.map(pad).join('  '));
 }
 
-function quotaToLine({ quota, unit, limit: most, used, node }: QuotaUse): string {
+function quotaToLine({ quota, unit, limit: max, used, node }: QuotaUse): string {
   const toText = unit === 'bytes' ? (bytes: number): string => sizeToText(bytes).replace(/\d$/, '$& bytes') : String;
   const use = used === undefined ? '' : `${toText(used)} of `;
-  return `${quota.padEnd(22)}${use}${toText(most)}${node === undefined ? '' : ` on node ${node}`}`;
+  return `${quota.padEnd(22)}${use}${toText(max)}${node === undefined ? '' : ` on node ${node}`}`;
 }
 
 function missingToText(missing: readonly MissingNode[]): string {

@@ -13,7 +13,7 @@ import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.js
 export const tenantNodesPath = '/scalebus/tenant-nodes';
 
 /** The merged result of searching all nodes for the data of some tenants. */
-export interface ClusterFindings {
+export interface ClusterSearchResult {
   /** Item counts by tenant, and then by item type. A tenant without items is omitted. */
   readonly counts: ReadonlyMap<string, Readonly<Record<string, number>>>;
   /** The bytes that each tenant stores, without replicas. */
@@ -25,7 +25,7 @@ export interface ClusterFindings {
 }
 
 /** The responses to a call on all nodes, and the nodes that could not be called. */
-export interface TenantAnswers<Answer> extends NodeResponses<Answer> {
+export interface TenantResponses<Result> extends NodeResponses<Result> {
   /** Nodes under `tenantNodesPath` that are offline, but not declared lost. */
   readonly away: readonly string[];
   /** Nodes under `tenantNodesPath` that are offline and declared lost. */
@@ -35,12 +35,12 @@ export interface TenantAnswers<Answer> extends NodeResponses<Answer> {
 }
 
 /** Calls a method on every node. The result also names each node that may hold tenant data but did not respond. */
-export async function askTenantNodes<W extends Wire>(
+export async function callTenantNodes<W extends Wire>(
   host: FeatureHost,
   wire: W,
   input: WireInput<W>,
   timeoutMs: number,
-): Promise<TenantAnswers<WireOutput<W>>> {
+): Promise<TenantResponses<WireOutput<W>>> {
   const keys = host.api(registry);
   const [listed, lost] = await Promise.all([keys.children(tenantNodesPath), keys.children(lostNodesPath)]);
   const older = findOlderNodes(host.rpc.instances(resourceService.name));
@@ -56,8 +56,8 @@ export async function searchCluster(
   host: FeatureHost,
   query: TenantQuery,
   timeoutMs: number,
-): Promise<ClusterFindings> {
-  const { answers, missing, away, older } = await askTenantNodes(host, tenantWires.search, query, timeoutMs);
+): Promise<ClusterSearchResult> {
+  const { answers, missing, away, older } = await callTenantNodes(host, tenantWires.search, query, timeoutMs);
   const counts = new Map<string, Record<string, number>>();
   const sizes = new Map<string, number>();
   for (const { tenant, what, count, bytes, isShared } of answers.flatMap(({ answer }) => answer.counts)) {

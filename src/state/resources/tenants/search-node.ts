@@ -16,43 +16,43 @@ export interface FoundCount {
 /**
  * The result of searching one node for the data of some tenants. `doubts` lists the reasons why it may be incomplete.
  */
-export interface NodeFindings {
+export interface NodeSearchResult {
   readonly counts: readonly FoundCount[];
   readonly doubts: readonly string[];
 }
 
 /** An item of a tenant's data, with the function that removes it. */
-export interface FoundThing {
+export interface FoundItem {
   readonly what: string;
   readonly remove: RemoveItem;
 }
 
 /** Maximum number of removable items that one search returns. The next search finds the rest. */
-const thingsMax = 50_000;
+const itemsMax = 50_000;
 
 /** Searches every feature of this node for the data of the given tenants, without changing anything. */
 export async function searchNode(
   host: FeatureHost,
   names: readonly string[],
-): Promise<NodeFindings & { readonly things: readonly FoundThing[] }> {
+): Promise<NodeSearchResult & { readonly things: readonly FoundItem[] }> {
   const tenants = new Set(names);
   const counts = new Map<string, FoundCount>();
-  const things: FoundThing[] = [];
+  const things: FoundItem[] = [];
   const doubts: string[] = [];
-  const adder =
+  const createCollector =
     (isShared: boolean): TenantSearch['own'] =>
     (what, tenant, remove, size = 0) => {
       if (tenant === undefined || !tenants.has(tenant)) return;
       const key = `${tenant} ${what}`;
       const { count = 0, bytes = 0 } = counts.get(key) ?? {};
       counts.set(key, { tenant, what, isShared, count: count + 1, bytes: bytes + size });
-      if (things.length < thingsMax) things.push({ what, remove });
+      if (things.length < itemsMax) things.push({ what, remove });
     };
   const search: TenantSearch = {
     tenants,
     includes: (tenant) => tenant !== undefined && tenants.has(tenant),
-    own: adder(false),
-    shared: adder(true),
+    own: createCollector(false),
+    shared: createCollector(true),
     markIncomplete: (why) => void doubts.push(why),
   };
   const parts = await host.loadExtensions(tenantParts);

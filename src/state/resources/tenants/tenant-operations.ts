@@ -10,7 +10,7 @@ const name = required('the name of the tenant');
 const yes = flag('--yes', 'delete everything permanently; without this, nothing is changed', toggle);
 const view = { right: ['view', 'resources'] } as const;
 const change = { right: ['manage', 'resources'], audit: ['name'] } as const;
-const askAgainMs = 1000;
+const pollIntervalMs = 1000;
 
 /** Operations with which the operator manages tenants. None of them is available to a tenant's login. */
 export const tenantOperations = [
@@ -76,7 +76,7 @@ export const tenantOperations = [
     input: fields({ name, yes }),
     wire: wires.remove,
     // Only the value `true` confirms the removal, because the audit log records any other value as unconfirmed.
-    relay: (asked, { call }) => call({ name: asked.name, yes: readField(asked, 'yes') === true }),
+    relay: (request, { call }) => call({ name: request.name, yes: readField(request, 'yes') === true }),
     http: 'POST /api/tenants/remove',
     audit: ['name', ['yes', '(confirmed)', '(only asked)']],
     cli: {
@@ -107,12 +107,12 @@ async function showRemoval(
     return work.hint('nothing was changed; add --yes to delete all this for good');
   }
   if (!input.wait) return work.hint(`the nodes remove it now; see scalebus tenant info ${first.name}`);
-  const told = new Set(first.obstacles);
+  const shown = new Set(first.obstacles);
   let report = first;
   while (report.state === 'removing') {
-    for (const obstacle of report.obstacles) if (!told.has(obstacle)) work.hint(obstacle);
-    for (const obstacle of report.obstacles) told.add(obstacle);
-    await work.pause(askAgainMs);
+    for (const obstacle of report.obstacles) if (!shown.has(obstacle)) work.hint(obstacle);
+    for (const obstacle of report.obstacles) shown.add(obstacle);
+    await work.pause(pollIntervalMs);
     report = await work.call(wires.info, { name: first.name });
   }
   work.print(report, reportToLines(report));

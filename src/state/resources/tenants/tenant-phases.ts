@@ -18,7 +18,7 @@ export function withoutTenant(resources: ResourceSet, tenant: string): Map<strin
  * Returns those of the `given` resources that are suspended tenants, with their stored phase, so that an `apply` does
  * not resume them. Throws like `refuseRemoving`.
  */
-export function keepPhases(given: readonly StoredResource[], known: ResourceSet): readonly StoredResource[] {
+export function preservePhases(given: readonly StoredResource[], known: ResourceSet): readonly StoredResource[] {
   refuseRemoving(given, known);
   return given.flatMap((resource) => {
     const phase = known.get(resource.id)?.phase;
@@ -44,6 +44,6 @@ export function checkName(name: unknown): asserts name is string {
 }
 
 /** Creates the error for an unknown tenant. */
-export function noTenant(name: string): ClusterError {
+export function createUnknownTenantError(name: string): ClusterError {
   return new ClusterError('not-found', `there is no tenant ${name}: see scalebus tenant ls`);
 }

@@ -13,7 +13,7 @@ import type { ResourceMirror } from '../resource-mirror.js';
 import type { ResourceRunner } from '../resource-runner.js';
 import { kindOf, tenantOf } from '../stored-resource.js';
 import { searchCluster, tenantNodesPath } from './search-cluster.js';
-import { type FoundThing, type NodeFindings, searchNode } from './search-node.js';
+import { type FoundItem, type NodeSearchResult, searchNode } from './search-node.js';
 import { ownerOf } from './tenant-phases.js';
 import { type TenantQuery, tenantWires } from './tenant-wires.js';
 
@@ -47,9 +47,9 @@ interface Removal {
  * Backoff between rounds. A search reads all keys of a node, so a removal that waits for another node must not repeat
  * it often.
  */
-const pauses = { backoffMs: 250, backoffMaxMs: 10_000 };
-const removedAtOnce = 32;
-const searchMs = 60_000;
+const backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
+const removalConcurrency = 32;
+const searchTimeoutMs = 60_000;
 
 /**
  * Deletes this node's data of every tenant whose resource is in the phase `removing`.
@@ -62,17 +62,19 @@ export class TenantRemover {
   readonly #deps: TenantDeps;
   readonly #removals = new Map<string, Removal>();
   /** True once this node has started to register itself under `tenantNodesPath`. */
-  #isListed = false;
+  #isRegistered = false;
 
   constructor(deps: TenantDeps) {
     this.#deps = deps;
-    deps.runner.changes.add(() => this.#look());
-    healthOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toConcerns));
+    deps.runner.changes.add(() => this.#startRemovals());
+    healthOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toWarnings));
   }
 
   /** Handles a search request from another node. */
-  async search({ tenants, revision }: TenantQuery): Promise<NodeFindings> {
-    const early = tenants.flatMap((tenant) => (revision === undefined ? [] : (this.#findWork(tenant, revision) ?? [])));
+  async search({ tenants, revision }: TenantQuery): Promise<NodeSearchResult> {
+    const early = tenants.flatMap((tenant) =>
+      revision === undefined ? [] : (this.#findPendingWork(tenant, revision) ?? []),
+    );
     const { counts, doubts } = await searchNode(this.#deps.host, tenants);
     return { counts, doubts: [...early, ...doubts] };
   }
@@ -81,7 +83,7 @@ export class TenantRemover {
    * Returns the reason why this node may still change the tenant's data. The removal must wait for that, or a later
    * tenant with the same name could be affected.
    */
-  #findWork(tenant: string, revision: number): string | undefined {
+  #findPendingWork(tenant: string, revision: number): string | undefined {
     if (!this.#hasStopped(tenant, revision)) return 'it still runs resources of the tenant';
     const removal = this.#removals.get(tenant);
     return removal?.isRemoving === true ? 'it is removing data' : removal?.trouble;
@@ -92,24 +94,24 @@ export class TenantRemover {
     return runner.revision >= revision && runner.states().every(({ id }) => tenantOf(id) !== tenant);
   }
 
-  #look(): void {
+  #startRemovals(): void {
     const { host, mirror } = this.#deps;
     for (const { id, phase, revision } of mirror.log.resources.values()) {
       const tenant = kindOf(id) === 'tenant' ? ownerOf(id) : undefined;
       if (tenant === undefined) continue;
-      if (!this.#isListed && host.storage !== undefined) void this.#listNode();
+      if (!this.#isRegistered && host.storage !== undefined) void this.#registerNode();
       if (phase !== 'removing' || this.#removals.get(tenant)?.revision === revision) continue;
       void this.#run({ tenant, revision, isRemoving: false, trouble: undefined, obstacles: [] });
     }
   }
 
-  async #listNode(): Promise<void> {
+  async #registerNode(): Promise<void> {
     const { host } = this.#deps;
-    this.#isListed = true;
+    this.#isRegistered = true;
     const { clock, logger } = host.parts;
     const plan = {
       budget: 'registry',
-      pause: pauses,
+      pause: backoff,
       isWanted: () => !host.stopRequested.cancelled,
       wake: (done: () => void) => host.stopRequested.listen(done),
       onRetry: (error: unknown) => logger.debug('this node is not listed for the removal of tenants yet', { error }),
@@ -120,12 +122,12 @@ export class TenantRemover {
   async #run(removal: Removal): Promise<void> {
     const { host, mirror } = this.#deps;
     this.#removals.set(removal.tenant, removal);
-    for (let idle = 0, lastCount = 0; this.#isDue(removal, mirror.log); idle += 1) {
+    for (let idle = 0, lastCount = 0; this.#isActive(removal, mirror.log); idle += 1) {
       try {
         const count = await this.#removeHere(removal);
         if (count !== lastCount) idle = 0;
         lastCount = count;
-        if (count === 0) await this.#endIfDone(removal);
+        if (count === 0) await this.#completeIfDone(removal);
       } catch (error) {
         removal.trouble = withoutCode(errorText(error));
         host.parts.logger.debug('a round of the removal of a tenant has failed', { tenant: removal.tenant, error });
@@ -148,7 +150,8 @@ export class TenantRemover {
     try {
       // Check again after the search, with the registry's current state. The mirror of a node that was offline can
       // predate a new tenant with the same name.
-      if (this.#isDue(removal, (await mirror.current()).log)) removal.trouble = await this.#removeAll(removal, things);
+      if (this.#isActive(removal, (await mirror.current()).log))
+        removal.trouble = await this.#removeAll(removal, things);
     } finally {
       removal.isRemoving = false;
     }
@@ -156,28 +159,28 @@ export class TenantRemover {
   }
 
   /** Removes the items in batches. Resolves with the message of the first failure, if any. */
-  async #removeAll(removal: Removal, things: readonly FoundThing[]): Promise<string | undefined> {
+  async #removeAll(removal: Removal, things: readonly FoundItem[]): Promise<string | undefined> {
     const { host, mirror } = this.#deps;
-    let trouble: string | undefined;
-    const tryTo = async ({ what, remove }: FoundThing): Promise<void> => {
+    let firstError: string | undefined;
+    const tryTo = async ({ what, remove }: FoundItem): Promise<void> => {
       try {
         await remove();
       } catch (error) {
-        trouble ??= `it cannot remove ${what}: ${withoutCode(errorText(error))}`;
+        firstError ??= `it cannot remove ${what}: ${withoutCode(errorText(error))}`;
       }
     };
-    for (let at = 0; at < things.length && this.#isDue(removal, mirror.log); at += removedAtOnce) {
-      await Promise.all(things.slice(at, at + removedAtOnce).map(tryTo));
+    for (let at = 0; at < things.length && this.#isActive(removal, mirror.log); at += removalConcurrency) {
+      await Promise.all(things.slice(at, at + removalConcurrency).map(tryTo));
       await nextTurn(host.parts.clock);
     }
-    return trouble;
+    return firstError;
   }
 
   /**
    * Erases the tenant's resource if no node has data left. Searches twice, because during a search a slot can move from
    * a node that has not responded yet to one that has.
    */
-  async #endIfDone(removal: Removal): Promise<void> {
+  async #completeIfDone(removal: Removal): Promise<void> {
     const { host, editor } = this.#deps;
     const { tenant, revision } = removal;
     if (nodesOf(host.rpc, resourceService, tenantWires.search.name)[0] !== host.name) {
@@ -186,26 +189,26 @@ export class TenantRemover {
     }
     for (let round = 0; round < 2; round += 1) {
       await this.#pause(0);
-      const { counts, doubts, obstacles } = await searchCluster(host, { tenants: [tenant], revision }, searchMs);
+      const { counts, doubts, obstacles } = await searchCluster(host, { tenants: [tenant], revision }, searchTimeoutMs);
       removal.obstacles = obstacles.filter((one) => !doubts.includes(one));
       if (counts.size + obstacles.length > 0) return;
     }
-    const { changes } = await editor.erase(tenant, (log) => this.#isDue(removal, log));
+    const { changes } = await editor.erase(tenant, (log) => this.#isActive(removal, log));
     if (changes.length > 0) host.parts.logger.info('a tenant was removed with all its data', { tenant });
   }
 
-  #isDue({ tenant, revision }: Removal, { resources }: ResourceLog): boolean {
+  #isActive({ tenant, revision }: Removal, { resources }: ResourceLog): boolean {
     const resource = resources.get(`tenant/${tenant}`);
     return resource?.phase === 'removing' && resource.revision === revision && !this.#deps.host.stopRequested.cancelled;
   }
 
   #pause(tries: number): Promise<unknown> {
     const { parts, stopRequested } = this.#deps.host;
-    return waitFor(parts.clock, retryDelayMs(pauses, tries), (end) => stopRequested.listen(end));
+    return waitFor(parts.clock, retryDelayMs(backoff, tries), (end) => stopRequested.listen(end));
   }
 }
 
-function toConcerns({ tenant, trouble, obstacles }: Removal): readonly Concern[] {
+function toWarnings({ tenant, trouble, obstacles }: Removal): readonly Concern[] {
   const message = trouble ?? obstacles[0];
   if (message === undefined) return [];
   return [

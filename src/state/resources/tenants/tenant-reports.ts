@@ -9,49 +9,49 @@ import { usageOf } from '../../../host/node-usage.js';
 import type { MissingNode } from '../../../host/operations/ask-nodes.js';
 import { countRows } from '../../../host/operations/paging.js';
 import { type QuotaUse, tenantQuotas } from '../../../host/tenant-part.js';
-import { askTenantNodes, type TenantAnswers } from './search-cluster.js';
-import { checkName, noTenant } from './tenant-phases.js';
+import { callTenantNodes, type TenantResponses } from './search-cluster.js';
+import { checkName, createUnknownTenantError } from './tenant-phases.js';
 import {
   type AuditReport,
-  type AuditWish,
+  type AuditRequest,
   type QuotaReport,
   tenantWires,
   type UsageReport,
-  type UsageWish,
+  type UsageRequest,
 } from './tenant-wires.js';
 import { mergeRows, toDay, type UsageRow } from './usage-days.js';
 import { ledgerOf } from './usage-ledger.js';
 
 /** Timeout of the calls to other nodes. It is short, because a user waits for the report. */
-const answerMs = 5000;
-const usualDays = 31;
+const callTimeoutMs = 5000;
+const defaultDays = 31;
 /** Maximum number of rows in the response of one node. More would block its event loop. */
 const usageRowsMax = 40_000;
 
 /** The usage of one tenant or of all, summed over the nodes. */
-export async function reportUsage(host: FeatureHost, wish: UsageWish): Promise<UsageReport> {
-  const { name } = wish;
+export async function reportUsage(host: FeatureHost, request: UsageRequest): Promise<UsageReport> {
+  const { name } = request;
   if (name !== undefined) checkName(name);
-  const to = wish.to ?? toDay(host.parts.clock.wallMs());
-  const from = wish.from ?? toDay(readDay('to', to), usualDays - 1);
+  const to = request.to ?? toDay(host.parts.clock.wallMs());
+  const from = request.from ?? toDay(readDay('to', to), defaultDays - 1);
   if (readDay('from', from) > readDay('to', to)) throw optionError('from', `give a day up to ${to}`, from);
-  const asked = await askTenantNodes(host, tenantWires.usageHere, { ...wish, from, to }, answerMs);
-  if (asked.answers.some(({ answer }) => answer.length > usageRowsMax)) {
+  const responses = await callTenantNodes(host, tenantWires.usageHere, { ...request, from, to }, callTimeoutMs);
+  if (responses.answers.some(({ answer }) => answer.length > usageRowsMax)) {
     throw new ClusterError('too-large', `there are more than ${usageRowsMax} rows: give a tenant, or fewer days`);
   }
-  const rows = mergeRows(asked.answers.flatMap(({ answer }) => answer));
+  const rows = mergeRows(responses.answers.flatMap(({ answer }) => answer));
   const isKnown = name === undefined || host.parts.access.findTenant(name) !== undefined;
-  const missing = listMissing(asked);
+  const missing = listMissing(responses);
   // A mistyped name must fail, instead of looking like a tenant without usage.
-  if (!isKnown && rows.length + missing.length === 0) throw noTenant(name);
-  return { from, to, rows, missing, lost: asked.lost };
+  if (!isKnown && rows.length + missing.length === 0) throw createUnknownTenantError(name);
+  return { from, to, rows, missing, lost: responses.lost };
 }
 
 /**
  * Returns the usage that this node has counted. The result has up to `usageRowsMax` + 1 rows, so that the caller can
  * detect an overflow.
  */
-export function readUsageHere(host: FeatureHost, { name, from = '', to = '' }: UsageWish): readonly UsageRow[] {
+export function readUsageHere(host: FeatureHost, { name, from = '', to = '' }: UsageRequest): readonly UsageRow[] {
   const rows = ledgerOf(host).read(name);
   return rows.filter(({ day }) => day >= from && day <= to).slice(0, usageRowsMax + 1);
 }
@@ -60,20 +60,23 @@ export function readUsageHere(host: FeatureHost, { name, from = '', to = '' }: U
 export async function reportQuotas(host: FeatureHost, name: string | undefined): Promise<QuotaReport> {
   checkName(name);
   const tenant = host.parts.access.findTenant(name);
-  if (tenant === undefined) throw noTenant(name);
-  const asked = await askTenantNodes(host, tenantWires.quotasHere, { name }, answerMs);
+  if (tenant === undefined) throw createUnknownTenantError(name);
+  const responses = await callTenantNodes(host, tenantWires.quotasHere, { name }, callTimeoutMs);
   const { quotas = {}, streamBytesMax, ruleBytesMax } = tenant;
   const limits: Readonly<Record<string, number | undefined>> = { ...quotas, streamBytesMax, ruleBytesMax };
-  const ofNodes = Object.entries(limits).flatMap(([field, limit]): QuotaUse[] => {
+  const nodeQuotas = Object.entries(limits).flatMap(([field, limit]): QuotaUse[] => {
     if (limit === undefined) return [];
-    const uses = asked.answers.flatMap(({ node, answer: { [field]: used } }) =>
+    const uses = responses.answers.flatMap(({ node, answer: { [field]: used } }) =>
       used === undefined ? [] : { used, node },
     );
     const [highest] = uses.toSorted((left, right) => right.used - left.used);
     return [{ quota: toQuotaName(field), unit: field.endsWith('BytesMax') ? 'bytes' : 'count', limit, ...highest }];
   });
-  const ofCluster = await Promise.all((await host.loadExtensions(tenantQuotas)).map((find) => find(tenant)));
-  return { rows: [...ofNodes, ...ofCluster.filter((one) => one !== undefined)], missing: listMissing(asked) };
+  const clusterQuotas = await Promise.all((await host.loadExtensions(tenantQuotas)).map((find) => find(tenant)));
+  return {
+    rows: [...nodeQuotas, ...clusterQuotas.filter((one) => one !== undefined)],
+    missing: listMissing(responses),
+  };
 }
 
 /** Returns a tenant's current use of its quotas on this node, keyed by the quota's field name. */
@@ -83,21 +86,26 @@ export function readQuotasHere(host: FeatureHost, name: string): Readonly<Record
 }
 
 /** Returns the newest audit entries of a tenant's logins, as the tenant sees them. */
-export async function reportAudit(host: FeatureHost, { name, search = '', limit }: AuditWish): Promise<AuditReport> {
+export async function reportAudit(host: FeatureHost, { name, search = '', limit }: AuditRequest): Promise<AuditReport> {
   checkName(name);
   if (typeof search !== 'string') throw optionError('search', 'give a string', search);
   if (limit !== undefined) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
-  const most = countRows(limit);
-  const asked = await askTenantNodes(host, tenantWires.auditHere, { name, search, limit: most + 1 }, answerMs);
-  const rows = asked.answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
-  return { rows: rows.slice(0, most), hasMore: rows.length > most, missing: listMissing(asked) };
+  const rowsMax = countRows(limit);
+  const responses = await callTenantNodes(
+    host,
+    tenantWires.auditHere,
+    { name, search, limit: rowsMax + 1 },
+    callTimeoutMs,
+  );
+  const rows = responses.answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
+  return { rows: rows.slice(0, rowsMax), hasMore: rows.length > rowsMax, missing: listMissing(responses) };
 }
 
 /**
  * Lists the nodes that did not contribute to a report. The original error messages are omitted, because tenants read
  * this list and an error may contain an address.
  */
-function listMissing({ away, missing, older }: TenantAnswers<unknown>): readonly MissingNode[] {
+function listMissing({ away, missing, older }: TenantResponses<unknown>): readonly MissingNode[] {
   return [
     ...away.map((node) => ({ node, error: 'it is away' })),
     ...missing.map(({ node }) => ({ node, error: 'it does not answer' })),

@@ -9,7 +9,7 @@ import type { QuotaUse } from '../../../host/tenant-part.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { ResourceCommit } from '../api.js';
 import { resourceService as service } from '../api/resource-changes.js';
-import type { NodeFindings } from './search-node.js';
+import type { NodeSearchResult } from './search-node.js';
 import type { UsageRow } from './usage-days.js';
 
 /**
@@ -42,13 +42,16 @@ export interface TenantQuery {
 type Named = { readonly name: string };
 
 /** A request about one tenant. A tenant's own login may omit the name. */
-export type TenantWish = { readonly name?: string | undefined };
+export type TenantRequest = { readonly name?: string | undefined };
 
 /** A request for the usage between two days, inclusive, such as `2026-01-31`. */
-export type UsageWish = TenantWish & { readonly from?: string | undefined; readonly to?: string | undefined };
+export type UsageRequest = TenantRequest & { readonly from?: string | undefined; readonly to?: string | undefined };
 
 /** A request for the newest audit entries that contain the string `search`. */
-export type AuditWish = TenantWish & { readonly search?: string | undefined; readonly limit?: number | undefined };
+export type AuditRequest = TenantRequest & {
+  readonly search?: string | undefined;
+  readonly limit?: number | undefined;
+};
 
 /** The usage of tenants, day by day. */
 export interface UsageReport {
@@ -83,11 +86,11 @@ export const tenantWires = {
     ...defineWire(service, 'removeTenant', call<Named & { readonly yes?: boolean }, TenantReport>()),
     findAble,
   },
-  search: defineWire(service, 'searchTenants', call<TenantQuery, NodeFindings>(idempotent)),
-  usage: { ...defineWire(service, 'tenantUsage', call<UsageWish, UsageReport>(idempotent)), findAble },
-  quotas: { ...defineWire(service, 'tenantQuotas', call<TenantWish, QuotaReport>(idempotent)), findAble },
-  audit: { ...defineWire(service, 'tenantAudit', call<AuditWish, AuditReport>(idempotent)), findAble },
-  usageHere: defineWire(service, 'usageHere', call<UsageWish, readonly UsageRow[]>(idempotent)),
+  search: defineWire(service, 'searchTenants', call<TenantQuery, NodeSearchResult>(idempotent)),
+  usage: { ...defineWire(service, 'tenantUsage', call<UsageRequest, UsageReport>(idempotent)), findAble },
+  quotas: { ...defineWire(service, 'tenantQuotas', call<TenantRequest, QuotaReport>(idempotent)), findAble },
+  audit: { ...defineWire(service, 'tenantAudit', call<AuditRequest, AuditReport>(idempotent)), findAble },
+  usageHere: defineWire(service, 'usageHere', call<UsageRequest, readonly UsageRow[]>(idempotent)),
   quotasHere: defineWire(service, 'quotasHere', call<Named, Readonly<Record<string, number>>>(idempotent)),
   auditHere: defineWire(
     service,

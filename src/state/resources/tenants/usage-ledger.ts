@@ -15,7 +15,7 @@ const table = 'tenant-usage-1';
  */
 export class UsageLedger {
   readonly #host: FeatureHost;
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   /** Rows by tenant, and then by day. */
   readonly #rows = new Map<string, Map<string, UsageRow>>();
   /** Changes that are not stored yet, by storage key. `undefined` marks a deletion. */
@@ -26,7 +26,7 @@ export class UsageLedger {
   constructor(host: FeatureHost) {
     const { clock, logger } = host.parts;
     this.#host = host;
-    this.#faults = new WarningLog(clock, logger);
+    this.#errorLog = new WarningLog(clock, logger);
     this.#day = toDay(clock.wallMs());
     for (const [key, bytes] of host.storage?.state.table(table).entries() ?? []) this.#load(key, bytes);
     this.#dropOldDays();
@@ -45,7 +45,7 @@ export class UsageLedger {
   add(tenant: string, figures: Figures): void {
     if (!figureNames.some((name) => (figures[name] ?? 0) > 0)) return;
     const row = addFigures(this.#rows.get(tenant)?.get(this.#day) ?? createRow(tenant, this.#day), figures);
-    this.#keep(row);
+    this.#setRow(row);
     this.#unwritten.set(toKey(row), row);
   }
 
@@ -72,7 +72,7 @@ export class UsageLedger {
       storage?.state.write(changes, 'exempt');
       this.#unwritten.clear();
     } catch (error) {
-      this.#faults.warn('the usage of tenants was not stored, so a restart would lose it: check the disk', '', {
+      this.#errorLog.warn('the usage of tenants was not stored, so a restart would lose it: check the disk', '', {
         error,
       });
     }
@@ -86,7 +86,7 @@ export class UsageLedger {
     this.add(tenant, this.#meters.get(tenant)?.take() ?? {});
   }
 
-  #keep(row: UsageRow): void {
+  #setRow(row: UsageRow): void {
     this.#rows.set(row.tenant, (this.#rows.get(row.tenant) ?? new Map<string, UsageRow>()).set(row.day, row));
   }
 
@@ -115,9 +115,9 @@ export class UsageLedger {
       const stored: unknown = JSON.parse(bytesToText(bytes));
       const figures = figureNames.map((name) => [name, Number(readField(stored, name) ?? 0)] as const);
       if (figures.some(([, value]) => !Number.isFinite(value))) throw new TypeError('a figure is not a number');
-      this.#keep(addFigures(createRow(tenant, day), Object.fromEntries(figures)));
+      this.#setRow(addFigures(createRow(tenant, day), Object.fromEntries(figures)));
     } catch (error) {
-      this.#faults.warn('a stored day of usage cannot be read, and is left out: check the disk', '', { key, error });
+      this.#errorLog.warn('a stored day of usage cannot be read, and is left out: check the disk', '', { key, error });
     }
   }
 }

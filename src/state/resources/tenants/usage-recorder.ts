@@ -12,12 +12,12 @@ import { tenantWires } from './tenant-wires.js';
 import { ledgerOf } from './usage-ledger.js';
 
 /** Interval between saves. A crash loses at most this much of the counted traffic. */
-const saveMs = 60_000;
+const saveIntervalMs = 60_000;
 /**
  * Interval between measurements of devices and storage. It is long, because a measurement reads all keys on every node.
  */
-const measureMs = 3_600_000;
-const searchMs = 60_000;
+const measureIntervalMs = 3_600_000;
+const searchTimeoutMs = 60_000;
 
 /**
  * Saves the usage of tenants every minute, and measures their devices and storage every hour. The timer starts only
@@ -25,14 +25,14 @@ const searchMs = 60_000;
  */
 export class UsageRecorder {
   readonly #deps: TenantDeps;
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   #cancelTimer: CancelTimer | undefined;
   #measuredHour: number | undefined;
 
   constructor(deps: TenantDeps) {
     const { clock, logger } = deps.host.parts;
     this.#deps = deps;
-    this.#faults = new WarningLog(clock, logger);
+    this.#errorLog = new WarningLog(clock, logger);
     deps.runner.changes.add(() => {
       if (this.#cancelTimer === undefined && this.#listTenants().size > 0) this.#save();
     });
@@ -52,15 +52,15 @@ export class UsageRecorder {
     const { host } = this.#deps;
     const { clock } = host.parts;
     ledgerOf(host).save();
-    this.#cancelTimer = clock.setTimer(after(clock.now(), saveMs - (clock.wallMs() % saveMs)), () => {
+    this.#cancelTimer = clock.setTimer(after(clock.now(), saveIntervalMs - (clock.wallMs() % saveIntervalMs)), () => {
       this.#save();
-      const hour = Math.floor(clock.wallMs() / measureMs);
+      const hour = Math.floor(clock.wallMs() / measureIntervalMs);
       if (hour === this.#measuredHour || host.stopRequested.cancelled) return;
       this.#measuredHour = hour;
       this.#measure().catch((error: unknown) => {
         this.#measuredHour = undefined;
         if (host.stopRequested.cancelled) return;
-        this.#faults.warn('the devices and the storage of tenants were not measured: check the registry', '', {
+        this.#errorLog.warn('the devices and the storage of tenants were not measured: check the registry', '', {
           error,
         });
       });
@@ -78,7 +78,7 @@ export class UsageRecorder {
     const listed = await host.api(registry).children(tenantNodesPath);
     const nodes = nodesOf(host.rpc, resourceService, tenantWires.search.name);
     if ((nodes.find((node) => listed.includes(node)) ?? nodes[0]) !== host.name) return;
-    const { counts, sizes } = await searchCluster(host, { tenants: [...before.keys()] }, searchMs);
+    const { counts, sizes } = await searchCluster(host, { tenants: [...before.keys()] }, searchTimeoutMs);
     for (const [tenant, revision] of this.#listTenants()) {
       // If the revision has changed, this may be a new tenant with the same name.
       if (before.get(tenant) !== revision) continue;

@@ -23,7 +23,7 @@ const refusalOf = perNode('refusal of clients', (host) => ({
  * result is persisted, because the other nodes may be offline at its next start. Existing members are exempt, so that
  * the option can still be turned on or off node by node.
  */
-export function noteMissingCopies(host: FeatureHost): void {
+export function detectMissingReplication(host: FeatureHost): void {
   const { links, membership } = host.clusterParts;
   if (replicationOptionOf(host) !== undefined) {
     setMark(host, 'without-copies', false);
@@ -33,9 +33,9 @@ export function noteMissingCopies(host: FeatureHost): void {
   if (host.storage?.isNew !== true && !hasMark(host, 'alone')) return;
   const refusal = refusalOf(host);
   let beforeEpoch = Infinity;
-  const look = (): void => {
+  const check = (): void => {
     if (refusal.isRefused) return;
-    if (hasPeerWithCopies(host, beforeEpoch)) {
+    if (hasPeerWithReplication(host, beforeEpoch)) {
       refusal.isRefused = true;
       setMark(host, 'without-copies', true);
       if (refusal.listeners.size > 0) host.environment.logger.error(refusalText);
@@ -47,8 +47,8 @@ export function noteMissingCopies(host: FeatureHost): void {
       setMark(host, 'alone', false);
     }
   };
-  look();
-  host.stopRequested.listen(links.listen(look));
+  check();
+  host.stopRequested.listen(links.listen(check));
 }
 
 /**
@@ -75,12 +75,12 @@ const watchLateJoin = perNode('late join', (host) => {
   const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
   healthOf(host).addCheck(() => {
     if (refusal.isRefused) return [{ ...about, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];
-    return hasPeerWithCopies(host) ? [{ ...about, kind: host.storage === undefined ? 'notice' : 'at-risk' }] : [];
+    return hasPeerWithReplication(host) ? [{ ...about, kind: host.storage === undefined ? 'notice' : 'at-risk' }] : [];
   }, 'replicas');
   return addReadinessCheck(host.startup, () => (refusal.isRefused ? `option copies: ${remedy}` : undefined));
 });
 
-function hasPeerWithCopies({ clusterParts: { links } }: FeatureHost, beforeEpoch = Infinity): boolean {
+function hasPeerWithReplication({ clusterParts: { links } }: FeatureHost, beforeEpoch = Infinity): boolean {
   return links
     .links()
     .some(

@@ -18,7 +18,7 @@ export interface CapacityUser {
   forget(bytes: number): void;
 }
 
-const texts: Readonly<Record<IndexKind, { readonly name: string; readonly effect: string }>> = {
+const descriptions: Readonly<Record<IndexKind, { readonly name: string; readonly effect: string }>> = {
   topics: { name: 'of topics', effect: 'Readers can get more events of these topics than eventsPerTopic says.' },
   expect: { name: 'for expect', effect: 'An append with expect on these topics reads the stream, which is slow.' },
   ids: { name: 'of ids', effect: 'A record that is repeated late can be stored twice.' },
@@ -34,10 +34,10 @@ export class IndexCapacity {
   /** The owner of each index: its tenant, or else its stream. */
   readonly #owners = new Map<CapacityUser, string>();
   /** The functions that clear the warnings of indexes that have evicted entries. */
-  readonly #concerns = new Map<CapacityUser, () => void>();
+  readonly #clearWarnings = new Map<CapacityUser, () => void>();
   #bytes = 0;
   /** The total size above which the heap is checked next. */
-  #lookAtBytes = 0;
+  #checkAtBytes = 0;
   /** The growth between two checks of the heap. */
   #stepBytes = 0;
 
@@ -52,8 +52,8 @@ export class IndexCapacity {
 
   leave(user: CapacityUser): void {
     if (this.#owners.delete(user)) this.count(-user.bytes);
-    this.#concerns.get(user)?.();
-    this.#concerns.delete(user);
+    this.#clearWarnings.get(user)?.();
+    this.#clearWarnings.delete(user);
   }
 
   /**
@@ -62,8 +62,8 @@ export class IndexCapacity {
    */
   count(bytes: number): void {
     this.#bytes += bytes;
-    if (bytes <= 0) this.#lookAtBytes = Math.min(this.#lookAtBytes, this.#bytes + this.#stepBytes);
-    else if (this.#bytes > this.#lookAtBytes) this.#look();
+    if (bytes <= 0) this.#checkAtBytes = Math.min(this.#checkAtBytes, this.#bytes + this.#stepBytes);
+    else if (this.#bytes > this.#checkAtBytes) this.#checkHeap();
   }
 
   /** Counts and warns that an index has evicted entries that were still needed. */
@@ -71,17 +71,17 @@ export class IndexCapacity {
     const { metrics, logger, concerns } = this.#parts;
     const { stream, kind } = user;
     capacityMetrics.forgotten.in(metrics, { index: kind }).add(count);
-    if (this.#concerns.has(user)) return;
-    const { name, effect } = texts[kind];
+    if (this.#clearWarnings.has(user)) return;
+    const { name, effect } = descriptions[kind];
     const message = `The heap is too small for all its entries, so it forgets the oldest. ${effect}`;
     const remedy =
       'Look for a publisher of too many topics, move streams to other nodes, or raise --max-old-space-size.';
     logger.warn('the heap is too small for the whole index of a stream', { stream, index: kind, effect, remedy });
     const subject = `the index ${name} of stream ${stream}`;
-    this.#concerns.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
+    this.#clearWarnings.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
   }
 
-  #look(): void {
+  #checkHeap(): void {
     const heap = this.#parts.readHeap?.();
     // Evict only a small part at a time, so that each step is short.
     this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
@@ -90,7 +90,7 @@ export class IndexCapacity {
       // Free more than was added, so that the indexes shrink when the rest of the process grows.
       if (isNear || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) this.#free(2 * this.#stepBytes);
     }
-    this.#lookAtBytes = this.#bytes + this.#stepBytes;
+    this.#checkAtBytes = this.#bytes + this.#stepBytes;
   }
 
   /**

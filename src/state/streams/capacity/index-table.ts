@@ -5,7 +5,7 @@ import type { IndexKind, IndexCapacity, CapacityUser } from './index-capacity.js
  * The stream that owns an index, and the heap budget that the index counts against. Without `capacity`, its bytes have
  * no limit.
  */
-export interface IndexPlace {
+export interface IndexOwner {
   readonly stream: string;
   readonly capacity: IndexCapacity | undefined;
 }
@@ -29,7 +29,7 @@ const entryBytes = 144;
 /** Hard limit on the number of entries, because a larger `Map` can throw when it grows. */
 const entriesMax = 8_000_000;
 /** Bytes that a table evicts in one step when it exceeds its own limits. */
-const stepBytes = 1024 * 1024;
+const evictionStepBytes = 1024 * 1024;
 
 /**
  * The entries of one index, with their heap usage. They are evicted in insertion order. Keys MUST come from
@@ -49,7 +49,7 @@ export class IndexTable<Value> implements CapacityUser {
    */
   #oldest: Iterator<[string, Value], undefined> | undefined;
 
-  constructor({ stream, capacity }: IndexPlace, rules: TableRules<Value>) {
+  constructor({ stream, capacity }: IndexOwner, rules: TableRules<Value>) {
     this.stream = stream;
     this.kind = rules.kind;
     this.#rules = rules;
@@ -89,7 +89,7 @@ export class IndexTable<Value> implements CapacityUser {
   count(bytes: number): void {
     this.#bytes += bytes;
     this.#capacity?.count(bytes);
-    if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.forget(stepBytes);
+    if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.forget(evictionStepBytes);
   }
 
   forget(bytes: number): void {
@@ -112,12 +112,12 @@ export class IndexTable<Value> implements CapacityUser {
 
   /**
    * Returns the table's bytes to the shared capacity. The remaining readers can still use the entries, and a scan that
-   * is still running can add at most `stepBytes`.
+   * is still running can add at most `evictionStepBytes`.
    */
   release(): void {
     this.#capacity?.leave(this);
     this.#capacity = undefined;
-    this.#bytesMax = this.#bytes + stepBytes;
+    this.#bytesMax = this.#bytes + evictionStepBytes;
   }
 
   #delete(key: string, value: Value): number {

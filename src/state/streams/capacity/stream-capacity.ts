@@ -17,7 +17,7 @@ type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'r
  */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
 /** Bytes reserved for the node names of the replicas, which the directory row of a replicated stream also contains. */
-const copyNamesBytes = 512;
+const replicaNamesBytes = 512;
 
 /**
  * Tracks the heap that the streams of one node use. Only new streams and larger definitions are refused, so stored
@@ -25,7 +25,7 @@ const copyNamesBytes = 512;
  */
 export class StreamCapacity {
   readonly #parts: CapacityParts;
-  readonly #holdsCopy: (name: string) => boolean;
+  readonly #hasReplica: (name: string) => boolean;
   readonly #weights = new Map<string, number>();
   #bytes = 0;
   /**
@@ -34,9 +34,9 @@ export class StreamCapacity {
    */
   #unlisten: Unlisten | undefined;
 
-  constructor(parts: CapacityParts, holdsCopy: (name: string) => boolean) {
+  constructor(parts: CapacityParts, hasReplica: (name: string) => boolean) {
     this.#parts = parts;
-    this.#holdsCopy = holdsCopy;
+    this.#hasReplica = hasReplica;
   }
 
   /**
@@ -50,18 +50,21 @@ export class StreamCapacity {
     // Check again: `apply` checks all its documents before it stores the first one, so that check missed their sum.
     checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#follow();
-    const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
-    if (more > 0 && findHeapShares(heap, { all: this.#bytes + more, stored: 0, left: 0 }).used >= nearShare) {
+    const addedBytes = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
+    if (
+      addedBytes > 0 &&
+      findHeapShares(heap, { all: this.#bytes + addedBytes, stored: 0, left: 0 }).used >= nearShare
+    ) {
       const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
-      const text = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;
-      throw new ClusterError('overloaded', text, { ran: false });
+      const message = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;
+      throw new ClusterError('overloaded', message, { ran: false });
     }
     // Reserve the bytes while storing. Concurrent definitions would otherwise all see the same free capacity.
-    this.#bytes += more;
+    this.#bytes += addedBytes;
     try {
       return await store();
     } finally {
-      this.#bytes -= more;
+      this.#bytes -= addedBytes;
     }
   }
 
@@ -75,10 +78,10 @@ export class StreamCapacity {
   #checkLength(name: string, definition: StreamDefinition): void {
     const { self: leader, clock } = this.#parts;
     const bytes = countPlaceBytes({ home: leader, definition, createdMs: clock.wallMs() });
-    const bytesMax = tableLimits.valueBytesMax - ((definition.copies ?? 1) > 1 ? copyNamesBytes : 0);
+    const bytesMax = tableLimits.valueBytesMax - ((definition.copies ?? 1) > 1 ? replicaNamesBytes : 0);
     if (bytes <= bytesMax) return;
-    const text = `the definition of stream ${name} takes ${bytes} bytes, and may take ${bytesMax}: use wildcards`;
-    throw new ClusterError('too-large', text, { ran: false });
+    const message = `the definition of stream ${name} takes ${bytes} bytes, and may take ${bytesMax}: use wildcards`;
+    throw new ClusterError('too-large', message, { ran: false });
   }
 
   #follow(): Unlisten {
@@ -93,7 +96,7 @@ export class StreamCapacity {
     this.#bytes -= this.#weights.get(name) ?? 0;
     this.#weights.delete(name);
     if (place?.present !== true) return;
-    const bytes = weigh(place.definition, place.home === self || this.#holdsCopy(name));
+    const bytes = weigh(place.definition, place.home === self || this.#hasReplica(name));
     this.#weights.set(name, bytes);
     this.#bytes += bytes;
   }

@@ -9,7 +9,7 @@ import type { StreamDirectory } from '../stream-directory.js';
 const weights = new WeakMap<StreamDefinition, number>();
 
 /** A stream with the topic patterns that its new definition requests. */
-interface WantedStream {
+interface RequestedStream {
   readonly name: string;
   readonly topics: readonly string[];
   /** Number of partitions. Each partition has all patterns. */
@@ -22,7 +22,7 @@ interface WantedStream {
  */
 export function checkTenantCapacity(
   directory: StreamDirectory,
-  { name, topics, partitions }: WantedStream,
+  { name, topics, partitions }: RequestedStream,
   limitBytes: number,
 ): void {
   const tenant = findTenant(name);
@@ -35,9 +35,9 @@ export function checkTenantCapacity(
   }
   const bytesMax = shareOfHeap('tenantPatterns', limitBytes);
   if (bytes <= bytesMax) return;
-  const [most, needed] = [bytesMax, bytes].map((one) => Math.round(one / 1000));
-  const text = `topics: the patterns of the streams of a tenant may take ${most} kB of the heap, and would take ${needed} kB`;
-  throw new ClusterError('too-large', `${text}: use wildcards for alternatives, or remove streams`, { ran: false });
+  const [allowedKb, neededKb] = [bytesMax, bytes].map((one) => Math.round(one / 1000));
+  const message = `topics: the patterns of the streams of a tenant may take ${allowedKb} kB of the heap, and would take ${neededKb} kB`;
+  throw new ClusterError('too-large', `${message}: use wildcards for alternatives, or remove streams`, { ran: false });
 }
 
 function weighStream(directory: StreamDirectory, name: string): number {

@@ -38,9 +38,9 @@ export function streamToLine({
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
   const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
-  const lack =
+  const missingNote =
     missing > 0 ? pc.yellow(copy === undefined ? ' without its second replica' : ' without its third replica') : '';
-  const replicas = [leader, ...copyNodes].join(' and ') + lack;
+  const replicas = [leader, ...copyNodes].join(' and ') + missingNote;
   return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
 }
 
@@ -64,9 +64,9 @@ export function ofPartition(partition: number | undefined): string {
 /** Formats a consumer with its position and counters. */
 export function consumerToLine(consumer: ConsumerInfo): string {
   const { name, position, pending, inFlight, oldestMs, redelivered, deadLettered, members } = consumer;
-  const trouble = deadLettered > 0 ? pc.red(`, ${deadLettered} given up`) : '';
+  const deadLetterNote = deadLettered > 0 ? pc.red(`, ${deadLettered} given up`) : '';
   const age = pending === 0 ? '' : `, oldest ${Math.round(oldestMs / 1000)} s`;
-  return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${trouble}, ${members} programs`;
+  return `${pc.cyan(name)} at record ${position}: ${pending} pending${age}, ${inFlight} in flight, ${redelivered} repeated${deadLetterNote}, ${members} programs`;
 }
 
 /**

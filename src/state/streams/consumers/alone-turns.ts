@@ -1,6 +1,6 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 
-/** A member of a consumer on this node, as `AloneTurns` controls it. */
+/** A member of a consumer on this node, as `ExclusiveTurns` controls it. */
 export interface LocalMember {
   /** True while the member's program has unsettled events. */
   readonly isBusy: boolean;
@@ -23,7 +23,7 @@ const waitMsMax = 30_000;
  * because another one does. It therefore gets an exclusive turn, in which no other event of any consumer runs on the
  * node. Between two turns, the ordinary events that have waited are started.
  */
-export class AloneTurns {
+export class ExclusiveTurns {
   readonly members: Set<LocalMember> = new Set();
   /** True while a turn is requested or running. Members then pass no other events to their programs. */
   isHolding = false;
@@ -69,21 +69,21 @@ export class AloneTurns {
     if (next === undefined || [...this.members].some(({ isBusy }) => isBusy)) return;
     this.#waiting.delete(next);
     this.#running = next;
-    this.#limit(() => this.release(next));
+    this.#setDeadline(() => this.release(next));
     next.beginTurn();
   }
 
   #hold(): void {
     if (this.isHolding || this.#waiting.size === 0) return;
     this.isHolding = true;
-    this.#limit(() => {
+    this.#setDeadline(() => {
       for (const member of this.members) member.forgetOpen();
       this.#check();
     });
     this.#check();
   }
 
-  #limit(onLate: () => void): void {
+  #setDeadline(onLate: () => void): void {
     this.#cancelTimer?.();
     this.#cancelTimer = this.#clock.setTimer(after(this.#clock.now(), waitMsMax), onLate);
   }

@@ -28,7 +28,10 @@ import type { MemberPort, MemberSink, Settlement } from '../stream-host.js';
 import type { TopicFilter } from '../topic-filter.js';
 
 /** Appends an event that could not be handled to the dead-letter stream. */
-export type Bury = (record: RecordBatch, why: { readonly attempt: number; readonly reason: string }) => Promise<void>;
+export type DeadLetterWriter = (
+  record: RecordBatch,
+  why: { readonly attempt: number; readonly reason: string },
+) => Promise<void>;
 
 /** The dependencies that a consumer gets from the leader of its stream. */
 export interface ConsumerParts {
@@ -50,7 +53,7 @@ export interface ConsumerParts {
   readonly store: StreamState;
   /** The table with the stored states of all consumers of this stream. */
   readonly states: StateTable;
-  readonly writeDeadLetter: Bury;
+  readonly writeDeadLetter: DeadLetterWriter;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: NodeHealth;
@@ -87,7 +90,7 @@ export class ConsumerCoordinator {
   readonly #members = new Map<number, Member>();
   readonly #effects: ConsumerEffects = {
     deliver: (member, sequence, attempt) => this.#deliver(member, sequence, attempt),
-    deadLetter: (sequence, attempt, reason, hasCrashed) => void this.#bury(sequence, attempt, reason, hasCrashed),
+    deadLetter: (sequence, attempt, reason, hasCrashed) => void this.#deadLetter(sequence, attempt, reason, hasCrashed),
     forget: (sequence) => void this.#reader.records.delete(sequence),
   };
   /** Cached append time of the oldest unfinished event. `timeMs` is 0 while it is unknown. */
@@ -95,9 +98,9 @@ export class ConsumerCoordinator {
   #lastMember = 0;
   #isReading = false;
   /** True while a `#run` is scheduled for the end of this turn of the event loop. */
-  #isTurnPlanned = false;
+  #isRunScheduled = false;
   /** True if the state has changes that still have to be saved. */
-  #isChanged = false;
+  #isDirty = false;
   /** True if the state table has a row with this consumer's notes (crash counts and remaining retry delays). */
   #hasNotes: boolean;
   /** True while deliveries wait for their attempts to be stored. */
@@ -114,11 +117,11 @@ export class ConsumerCoordinator {
    */
   #endPause: (() => void) | undefined;
   /** Clears the warning that the stream cannot be read. Set while that warning is raised. */
-  #clearReadFault: (() => void) | undefined;
+  #clearReadWarning: (() => void) | undefined;
   /** Earliest time for the next read after a failed one. */
-  #readsAtMs = 0;
+  #nextReadAtMs = 0;
   /** Clears the warning that an event cannot be appended to the dead-letter stream. */
-  #clearBuryFault: (() => void) | undefined;
+  #clearDeadLetterWarning: (() => void) | undefined;
 
   constructor(parts: ConsumerParts) {
     this.name = parts.name;
@@ -167,7 +170,7 @@ export class ConsumerCoordinator {
   /** The lowest unfinished sequence. All events before it are finished. */
   get position(): number {
     const { position, open } = this.state;
-    return open.reduce((least, { sequence }) => Math.min(least, sequence), position);
+    return open.reduce((min, { sequence }) => Math.min(min, sequence), position);
   }
 
   /** True if the consumer has no members, and none is likely to rejoin. */
@@ -212,7 +215,7 @@ export class ConsumerCoordinator {
     return {
       request: (count) => {
         this.#machine.addCredit(id, count);
-        this.#planTurn();
+        this.#scheduleRun();
       },
       settle: (settlements) => this.settle(settlements, id),
       leave: (isSettled) => {
@@ -220,9 +223,9 @@ export class ConsumerCoordinator {
         removeOptions();
         const unseen = isSettled === true ? this.#machine.listInFlight(id) : [];
         for (const sequence of unseen) this.#settleOne({ kind: 'later', sequence, isStopping: true }, id);
-        this.#isChanged ||= this.#machine.listInFlight(id).length > 0;
+        this.#isDirty ||= this.#machine.listInFlight(id).length > 0;
         this.#machine.leave(this.#now(), id, this.#effects);
-        this.#planTurn();
+        this.#scheduleRun();
       },
     };
   }
@@ -232,8 +235,8 @@ export class ConsumerCoordinator {
     // After a stop, the stored position may belong to a new consumer with this name.
     if (this.#isStopped) return Promise.reject(new ClusterError('unavailable', `consumer ${this.name} was stopped`));
     for (const settlement of settlements) this.#settleOne(settlement, member);
-    this.#planTurn();
-    return this.#isChanged ? this.#store() : Promise.resolve();
+    this.#scheduleRun();
+    return this.#isDirty ? this.#store() : Promise.resolve();
   }
 
   /**
@@ -249,7 +252,7 @@ export class ConsumerCoordinator {
   stop(error: ClusterError): void {
     if (this.#isStopped) return;
     try {
-      if (this.#isChanged || this.#hasNotes) this.#save(true);
+      if (this.#isDirty || this.#hasNotes) this.#save(true);
     } catch (cause) {
       const { logger, stream } = this.#parts;
       logger.warn('the position of a consumer was not stored, so events come again', {
@@ -268,8 +271,8 @@ export class ConsumerCoordinator {
     this.#options.stop();
     this.#reader.close();
     this.#endPause?.();
-    this.#clearReadFault?.();
-    this.#clearBuryFault?.();
+    this.#clearReadWarning?.();
+    this.#clearDeadLetterWarning?.();
     for (const { sink } of this.#members.values()) sink.end(error);
     this.#members.clear();
     this.#onFinished?.();
@@ -313,7 +316,7 @@ export class ConsumerCoordinator {
       return;
     }
     this.#machine.setRules(toRules(settings()));
-    this.#planTurn();
+    this.#scheduleRun();
   }
 
   #settleOne(settlement: Settlement, member: number | undefined): void {
@@ -321,10 +324,10 @@ export class ConsumerCoordinator {
     const machine = this.#machine;
     if (settlement.kind === 'working') {
       machine.stillWorking(this.#now(), sequence);
-      if (settlement.beginsTurn === true && machine.beginTurn(sequence, member)) this.#isChanged = true;
+      if (settlement.beginsTurn === true && machine.beginTurn(sequence, member)) this.#isDirty = true;
       return;
     }
-    this.#isChanged = true;
+    this.#isDirty = true;
     if (settlement.kind === 'later' && settlement.isStopping === true) machine.giveBack(sequence, member);
     else if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement.delayMs, this.#effects);
     else if (settlement.kind === 'never') machine.never(sequence, settlement.reason, this.#effects);
@@ -342,7 +345,7 @@ export class ConsumerCoordinator {
     else if (this.#hasNotes) states.delete(notesKey(this.name));
     this.#hasNotes = notes.length > 0;
     states.put(this.name, consumerStateToBytes(this.state));
-    this.#isChanged = false;
+    this.#isDirty = false;
   }
 
   #isFinished(): boolean {
@@ -356,14 +359,14 @@ export class ConsumerCoordinator {
       await this.#parts.store.stored();
     } catch (cause) {
       const error = ClusterError.from(cause, 'disk-failed');
-      this.#isChanged = true;
+      this.#isDirty = true;
       this.#pause(error);
       // The events stay finished in memory, and a retry stores that.
       throw begun(error);
     } finally {
       this.#storing -= 1;
       // Finish in the next turn, so that the member gets its response before the consumer stops.
-      if (this.#onFinished !== undefined) this.#planTurn();
+      if (this.#onFinished !== undefined) this.#scheduleRun();
     }
     this.#parts.onPosition();
   }
@@ -371,18 +374,18 @@ export class ConsumerCoordinator {
   #pause(error: ClusterError): void {
     if (this.#isStopped || this.#endPause !== undefined) return;
     const { clock } = this.#parts;
-    const clear = this.#raise('cannot store its position', error);
-    const alarm = new Alarm(clock, () => void this.#storeAgain(alarm));
+    const clear = this.#raiseWarning('cannot store its position', error);
+    const alarm = new Alarm(clock, () => void this.#retryStore(alarm));
     alarm.set(this.#now() + retryMs);
     this.#endPause = () => {
       alarm.stop();
       clear();
       this.#endPause = undefined;
-      this.#planTurn();
+      this.#scheduleRun();
     };
   }
 
-  async #storeAgain(alarm: Alarm): Promise<void> {
+  async #retryStore(alarm: Alarm): Promise<void> {
     try {
       await this.#store();
       this.#endPause?.();
@@ -392,23 +395,23 @@ export class ConsumerCoordinator {
     }
   }
 
-  #raise(fault: string, error: ClusterError): () => void {
+  #raiseWarning(problem: string, error: ClusterError): () => void {
     const { concerns, logger, stream } = this.#parts;
-    logger.warn(`a consumer ${fault}; it is retried`, { stream, consumer: this.name, error });
+    logger.warn(`a consumer ${problem}; it is retried`, { stream, consumer: this.name, error });
     return concerns.raise({
       kind: 'stopped',
       subject: consumerSubject(stream, this.name),
-      message: `The consumer ${fault}: ${error.message}`,
+      message: `The consumer ${problem}: ${error.message}`,
       remedy: 'Check the disks of the nodes that keep the stream. The consumer resumes automatically.',
     });
   }
 
   /** Schedules `#run`, so that all changes in one turn of the event loop lead to one round of deliveries. */
-  #planTurn(): void {
-    if (this.#isTurnPlanned || this.#isStopped) return;
-    this.#isTurnPlanned = true;
+  #scheduleRun(): void {
+    if (this.#isRunScheduled || this.#isStopped) return;
+    this.#isRunScheduled = true;
     this.#parts.clock.afterTurn(() => {
-      this.#isTurnPlanned = false;
+      this.#isRunScheduled = false;
       this.#run();
     });
   }
@@ -445,28 +448,28 @@ export class ConsumerCoordinator {
       for (const { sequence } of records) this.#machine.stillWorking(this.#now(), sequence);
     }
     this.#send();
-    this.#planTurn();
+    this.#scheduleRun();
   }
 
   async #load(): Promise<void> {
     if (this.#isReading) return;
-    if (this.#now() < this.#readsAtMs) {
-      this.#alarm.set(this.#readsAtMs);
+    if (this.#now() < this.#nextReadAtMs) {
+      this.#alarm.set(this.#nextReadAtMs);
       return;
     }
     this.#isReading = true;
     try {
       if (!(await this.#reader.load())) return;
-      this.#clearReadFault?.();
-      this.#clearReadFault = undefined;
+      this.#clearReadWarning?.();
+      this.#clearReadWarning = undefined;
     } catch (error) {
       if (!this.#isRunning()) return;
-      this.#clearReadFault ??= this.#raise('cannot read its stream', ClusterError.from(error, 'disk-failed'));
-      this.#readsAtMs = this.#now() + retryMs;
+      this.#clearReadWarning ??= this.#raiseWarning('cannot read its stream', ClusterError.from(error, 'disk-failed'));
+      this.#nextReadAtMs = this.#now() + retryMs;
     } finally {
       this.#isReading = false;
     }
-    this.#planTurn();
+    this.#scheduleRun();
   }
 
   #deliver(id: number, sequence: number, attempt: number): void {
@@ -477,13 +480,13 @@ export class ConsumerCoordinator {
     member.attempts.push(attempt);
   }
 
-  async #bury(sequence: number, attempt: number, reason: string, hasCrashed: boolean): Promise<void> {
+  async #deadLetter(sequence: number, attempt: number, reason: string, hasCrashed: boolean): Promise<void> {
     const record = this.#reader.records.get(sequence);
-    if (record === undefined || !this.#isRunning()) return this.#clearBuryFault?.();
+    if (record === undefined || !this.#isRunning()) return this.#clearDeadLetterWarning?.();
     const { logger, clock, stream } = this.#parts;
     try {
       await this.#parts.writeDeadLetter(recordsToBatch(record, record), { attempt, reason });
-      this.#clearBuryFault?.();
+      this.#clearDeadLetterWarning?.();
       logger.warn('an event went to the dead-letter stream: correct the cause, and replay it', {
         stream,
         consumer: this.name,
@@ -501,14 +504,14 @@ export class ConsumerCoordinator {
         error,
       });
       if (!this.#isRunning()) return;
-      this.#clearBuryFault = this.#parts.concerns.raise({
+      this.#clearDeadLetterWarning = this.#parts.concerns.raise({
         kind: 'stopped',
         subject: `dead letters of ${consumerSubject(stream, this.name)}`,
         message: `Event ${sequence} cannot go to the dead-letter stream, and later events of its key wait: ${errorText(error)}`,
         remedy: 'Bring the dead-letter stream back, or free up space in it. The consumer resumes automatically.',
       });
-      const pauseMs = retryPauseMs(clock, { budget: 'dead letters', pause: buryAgainMs }, error);
-      clock.setTimer(after(clock.now(), pauseMs), () => void this.#bury(sequence, attempt, reason, hasCrashed));
+      const pauseMs = retryPauseMs(clock, { budget: 'dead letters', pause: deadLetterRetryMs }, error);
+      clock.setTimer(after(clock.now(), pauseMs), () => void this.#deadLetter(sequence, attempt, reason, hasCrashed));
     }
   }
 
@@ -535,12 +538,12 @@ function flush(member: Member, machine: ConsumerMachine): void {
   if (first === undefined) return;
   member.records = [];
   member.attempts = [];
-  const chunk = { batches: joinNeighbours(records), next: machine.readPosition };
+  const chunk = { batches: mergeAdjacent(records), next: machine.readPosition };
   member.sink.deliver(machine.needsTurn(first.sequence) ? { chunk, attempts, needsTurn: true } : { chunk, attempts });
 }
 
 /** Merges records that are adjacent in the same batch into one batch each, without copying. */
-function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] {
+function mergeAdjacent(records: readonly OpenRecord[]): readonly RecordBatch[] {
   const batches: RecordBatch[] = [];
   let first: OpenRecord | undefined;
   records.forEach((record, index) => {
@@ -553,6 +556,6 @@ function joinNeighbours(records: readonly OpenRecord[]): readonly RecordBatch[] 
   return batches;
 }
 
-const buryAgainMs = 5000;
+const deadLetterRetryMs = 5000;
 /** Delay before a failed read or write is retried. */
 const retryMs = 1000;

@@ -149,7 +149,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
 
   ended(error: ClusterError): void {
     this.#logger.error('a consumer of a stream ended', { ...this.#fields, error });
-    void this.#tell(error);
+    void this.#callOnError(error);
     if (this.#open === 0) this.#running?.all.delete(this);
   }
 
@@ -177,7 +177,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     return this.#stopped;
   }
 
-  async #tell(error: ClusterError): Promise<void> {
+  async #callOnError(error: ClusterError): Promise<void> {
     try {
       await this.#onError?.(error);
     } catch (thrown) {

@@ -54,8 +54,8 @@ function retryToRules({ attempts, backoffMs, backoffMaxMs }: Retry): Omit<Consum
 
 /** Returns the delivery rules, with defaults for all missing options. */
 export function toRules(settings: ConsumerSettings): ConsumerRules {
-  const usual = read(consumerFields, {});
-  const all = { ...usual, ...retryToRules(usual.retry), ...settings };
+  const defaults = read(consumerFields, {});
+  const all = { ...defaults, ...retryToRules(defaults.retry), ...settings };
   const { ackWaitMs, retryMs, retryMaxMs, attemptsMax, inFlightMax } = all;
   return { ackWaitMs, retryMs, retryMaxMs, attemptsMax, inFlightMax };
 }
@@ -72,11 +72,11 @@ export function completeSettings(
   const first = stored.first ?? withoutHistory(stored);
   if (given.patterns !== undefined || first.patterns === undefined) return { ...first, ...given };
   const both = [...new Set([...first.patterns, ...(stored.patterns ?? allTopics)])];
-  return { ...first, ...given, patterns: isAll(both) ? allTopics : both };
+  return { ...first, ...given, patterns: matchesAllTopics(both) ? allTopics : both };
 }
 
 /** True if these patterns include `allTopics`, and so match every event. */
-export function isAll(patterns: readonly string[] = allTopics): boolean {
+export function matchesAllTopics(patterns: readonly string[] = allTopics): boolean {
   return patterns.some((pattern) => allTopics.includes(pattern));
 }
 

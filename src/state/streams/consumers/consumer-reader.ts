@@ -13,7 +13,7 @@ const readBytes = 256 * 1024;
  * Number of recent read buffers that open records may retain. Records from older reads are copied out, which frees
  * those buffers.
  */
-const readsKept = 8;
+const retainedReadsMax = 8;
 
 /** The byte range in its batch of the record of an open (unfinished) event. */
 export interface OpenRecord {
@@ -60,7 +60,7 @@ export class ConsumerReader {
   readonly #reopened: Map<number, number>;
   #reader: LogReader | undefined;
   readonly #readAt: number;
-  /** Start sequences of the last `readsKept` reads. */
+  /** Start sequences of the last `retainedReadsMax` reads. */
   readonly #readStarts: number[] = [];
   #batches: LogBatch[] = [];
   #batch: RecordBatch | undefined;
@@ -113,7 +113,7 @@ export class ConsumerReader {
   /** Reads the next batches, and waits for them at the end of the log. Returns false after `close`. */
   async load(): Promise<boolean> {
     this.#reader ??= this.#log.read(this.#readAt);
-    if (this.#readStarts.push(this.#reader.position) > readsKept) this.#releaseRead();
+    if (this.#readStarts.push(this.#reader.position) > retainedReadsMax) this.#releaseRead();
     const batches = await this.#reader.next(readBytes);
     this.#batches = [...batches];
     return batches.length > 0;

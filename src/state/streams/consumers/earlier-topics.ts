@@ -2,7 +2,7 @@ import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.js
 import { topicToSegments } from '../../../base/topic.js';
 import type { ConsumerState, OpenWork } from '../machine/consumer-machine.js';
 import { TopicFilter } from '../topic-filter.js';
-import { allTopics, isAll, type StoredSettings, type TopicProgress } from './consumer-options.js';
+import { allTopics, matchesAllTopics, type StoredSettings, type TopicProgress } from './consumer-options.js';
 
 /**
  * Maximum number of progress entries. Beyond it the second oldest is dropped, and its events may be redelivered. The
@@ -15,51 +15,51 @@ const progressMax = 16;
  * removed.
  */
 export function addProgress(list: readonly TopicProgress[], added: TopicProgress): readonly TopicProgress[] {
-  const kept = list.filter(
+  const retained = list.filter(
     ({ patterns, position }) => position > findFirstOpen(added) || !patterns.every((one) => covers(added, one)),
   );
-  return [...(kept.length < progressMax ? kept : kept.toSpliced(1, 1)), added];
+  return [...(retained.length < progressMax ? retained : retained.toSpliced(1, 1)), added];
 }
 
 /** Returns the sequence from which to read these patterns. All matching events before it are finished. */
 export function findResumption(list: readonly TopicProgress[], patterns: readonly string[]): number {
   const findFor = (pattern: string): number =>
     Math.max(0, ...list.filter((one) => covers(one, pattern)).map(findFirstOpen));
-  return patterns.reduce((least, pattern) => Math.min(least, findFor(pattern)), Number.POSITIVE_INFINITY);
+  return patterns.reduce((min, pattern) => Math.min(min, findFor(pattern)), Number.POSITIVE_INFINITY);
 }
 
 /**
- * Returns the progress entry that starts the new patterns of `wanted` at `start`, or `undefined` if none is new. They
+ * Returns the progress entry that starts the new patterns of `requested` at `start`, or `undefined` if none is new. They
  * start earlier if they overlap former topics that have unfinished events.
  */
 export function planAddedTopics(
   known: StoredSettings,
   state: ConsumerState,
-  wanted: readonly string[],
+  requested: readonly string[],
   start: number,
 ): TopicProgress | undefined {
-  const added = findAddedTopics(known, wanted);
+  const added = findAddedTopics(known, requested);
   if (added.length === 0) return undefined;
   const list = [...(known.earlier ?? []), { patterns: known.patterns ?? allTopics, ...state }];
-  const shared = listHadTopics(known).filter((old) =>
+  const shared = listPastTopics(known).filter((old) =>
     added.some((one) => patternsOverlap(topicToSegments(old), topicToSegments(one))),
   );
   return { patterns: added, position: Math.min(start, findResumption(list, shared)), open: [] };
 }
 
-/** Returns the patterns of `wanted` that the consumer has never had. */
-export function findAddedTopics(known: StoredSettings, wanted: readonly string[]): readonly string[] {
-  const had = listHadTopics(known);
-  return isAll(had) ? [] : wanted.filter((pattern) => !had.includes(pattern));
+/** Returns the patterns of `requested` that the consumer has never had. */
+export function findAddedTopics(known: StoredSettings, requested: readonly string[]): readonly string[] {
+  const past = listPastTopics(known);
+  return matchesAllTopics(past) ? [] : requested.filter((pattern) => !past.includes(pattern));
 }
 
-function listHadTopics(known: StoredSettings): readonly string[] {
+function listPastTopics(known: StoredSettings): readonly string[] {
   const earlier = (known.earlier ?? []).filter(({ isStart }) => isStart !== true);
   return [known.first ?? known, ...earlier, known].flatMap(({ patterns = allTopics }) => patterns);
 }
 
 /** Truncates a progress entry to the sequences before `end`. */
-export function cutProgress({ position, open, ...rest }: TopicProgress, end: number): TopicProgress {
+export function truncateProgress({ position, open, ...rest }: TopicProgress, end: number): TopicProgress {
   return { ...rest, position: Math.min(position, end), open: open.filter(({ sequence }) => sequence < end) };
 }
 
@@ -98,5 +98,5 @@ function findFirstOpen({ position, open }: ConsumerState): number {
  * read records that it then skips.
  */
 function covers({ patterns }: TopicProgress, pattern: string): boolean {
-  return patterns.includes(pattern) || isAll(patterns);
+  return patterns.includes(pattern) || matchesAllTopics(patterns);
 }

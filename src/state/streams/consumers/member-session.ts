@@ -6,7 +6,7 @@ import type { StreamEvent } from '../api.js';
 import type { LocalMember } from './alone-turns.js';
 import { consumerSubject } from './consumer-options.js';
 import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToPieces, countBytes } from '../reading/cut-batches.js';
+import { batchesToSlices, countBytes } from '../reading/cut-batches.js';
 import { EventReader } from '../reading/event-reader.js';
 import { type ReadingCapacity, turnBytes } from '../reading/reading-capacity.js';
 import type { NodeStreamParts } from '../stream-context.js';
@@ -44,7 +44,7 @@ const rejoinMs = 500;
 const missingMs = 5000;
 
 /** Error codes that a retry cannot fix: the stream or the consumer was removed, or the request is invalid. */
-const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'not-found',
   'invalid-options',
   'invalid-topic',
@@ -65,7 +65,7 @@ const warnAgainMs = 60_000;
  * and rejoins, and the leader redelivers all that were unsettled. Callbacks from an earlier join are ignored.
  *
  * Events reach the user in delivery order. They are queued while the user is full, a large record is being decoded, or
- * `AloneTurns` holds back the node's events.
+ * `ExclusiveTurns` holds back the node's events.
  */
 export class MemberSession implements LocalMember {
   readonly #request: ConsumerRequest;
@@ -74,7 +74,7 @@ export class MemberSession implements LocalMember {
   readonly #reader: EventReader;
   #port: MemberPort | undefined;
   /** Generation of the current join. Callbacks of an earlier join, and so of an earlier leader, are ignored. */
-  #round = 0;
+  #generation = 0;
   /** Events that the program has requested and not received. They are requested again after a rejoin. */
   #credit = 0;
   /** Queue of deliveries for the user. The credit bounds its size. */
@@ -91,8 +91,8 @@ export class MemberSession implements LocalMember {
   #isStopped = false;
   /** Start of the current run of joins that failed with `not-found`. */
   #missingSinceMs: number | undefined;
-  #clearConcern: (() => void) | undefined;
-  #warnsAtMs = 0;
+  #clearWarning: (() => void) | undefined;
+  #nextWarningAtMs = 0;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts, user: SessionUser) {
     this.#request = { ...request, takesTurns: true };
@@ -135,10 +135,10 @@ export class MemberSession implements LocalMember {
       if (this.#isDecoding || this.#user.isFull === true) return;
       if (first.turn === 'needed') turns.request(this);
       if (first.turn === 'needed' || (first.turn === undefined && turns.isHolding)) return this.#planRenewal();
-      const piece = first.pieces.next().value;
-      if (piece === undefined) this.#waiting.shift();
-      else if (readingCapacity === undefined || countBytes(piece) <= turnBytes) this.#pass(piece, first.attempts);
-      else void this.#passLarge(piece, first, readingCapacity);
+      const chunk = first.pieces.next().value;
+      if (chunk === undefined) this.#waiting.shift();
+      else if (readingCapacity === undefined || countBytes(chunk) <= turnBytes) this.#pass(chunk, first.attempts);
+      else void this.#passLarge(chunk, first, readingCapacity);
     }
   }
 
@@ -147,7 +147,7 @@ export class MemberSession implements LocalMember {
    * deliveries do not count as attempts.
    */
   stop(isSettled = false): void {
-    this.#clearConcern?.();
+    this.#clearWarning?.();
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#parts.turns.members.delete(this);
@@ -164,11 +164,11 @@ export class MemberSession implements LocalMember {
     if (this.#port === undefined) {
       throw new ClusterError('unavailable', 'the leader of the stream is offline; the events will be delivered again');
     }
-    const round = this.#round;
+    const generation = this.#generation;
     try {
       await this.#port.settle(settlements);
     } finally {
-      if (round === this.#round) this.#countSettled(settlements);
+      if (generation === this.#generation) this.#countSettled(settlements);
     }
   }
 
@@ -185,7 +185,7 @@ export class MemberSession implements LocalMember {
     try {
       await this.settle({ kind: 'working', sequence, beginsTurn: true });
     } catch (error) {
-      if (this.#waiting[0] === first) this.#lose(ClusterError.from(error, 'unavailable'));
+      if (this.#waiting[0] === first) this.#disconnect(ClusterError.from(error, 'unavailable'));
       return;
     }
     first.turn = 'granted';
@@ -220,50 +220,50 @@ export class MemberSession implements LocalMember {
   }
 
   async #join(): Promise<void> {
-    const round = (this.#round += 1);
+    const generation = (this.#generation += 1);
     try {
       const host = this.#parts.hostOf(this.#request.stream);
       const port = await host.join(this.#request, {
         deliver: (deliveries) => {
-          if (round === this.#round && !this.#isStopped) this.#deliver(deliveries);
+          if (generation === this.#generation && !this.#isStopped) this.#deliver(deliveries);
         },
         end: (error) => {
-          if (round === this.#round) this.#lose(ClusterError.from(error, 'unavailable'));
+          if (generation === this.#generation) this.#disconnect(ClusterError.from(error, 'unavailable'));
         },
       });
-      if (this.#isStopped || round !== this.#round) {
+      if (this.#isStopped || generation !== this.#generation) {
         port.leave();
         return;
       }
       this.#port = port;
       this.#missingSinceMs = undefined;
-      this.#clearConcern?.();
+      this.#clearWarning?.();
       if (this.#credit > 0) port.request(this.#credit);
     } catch (cause) {
-      if (round !== this.#round) return;
+      if (generation !== this.#generation) return;
       const error = ClusterError.from(cause, 'unavailable');
       const nowMs = this.#parts.clock.now();
       this.#missingSinceMs = error.code === 'not-found' ? (this.#missingSinceMs ?? nowMs) : undefined;
-      this.#lose(error, this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs < missingMs);
+      this.#disconnect(error, this.#missingSinceMs !== undefined && nowMs - this.#missingSinceMs < missingMs);
     }
   }
 
   /**
-   * Leaves the leader after an error and schedules a rejoin. A final error ends the session, unless `isDoubted` says
+   * Leaves the leader after an error and schedules a rejoin. A final error ends the session, unless `mayBeTemporary` says
    * that it may be temporary.
    */
-  #lose(error: ClusterError, isDoubted = false): void {
+  #disconnect(error: ClusterError, mayBeTemporary = false): void {
     if (this.#isStopped) return;
     const { clock, logger } = this.#parts;
     const { stream, consumer } = this.#request;
     this.#port?.leave();
     this.#port = undefined;
-    this.#round += 1;
+    this.#generation += 1;
     this.#dropEvents();
-    if (final.has(error.code) && !isDoubted) {
+    if (finalCodes.has(error.code) && !mayBeTemporary) {
       this.#isStopped = true;
       this.#parts.turns.members.delete(this);
-      this.#report(
+      this.#raiseWarning(
         `The program gets no more events: ${error.message}`,
         'Correct the cause, and start the program again.',
       );
@@ -271,20 +271,23 @@ export class MemberSession implements LocalMember {
       return;
     }
     // An offline or moving leader is expected, and raises no warning.
-    const isUsual = isTransient(error) || error.code === 'not-found' || error.code === 'stopped';
-    if (!isUsual) {
-      this.#report(`The program gets no events now: ${error.message}`, 'Correct the cause. The program keeps trying.');
+    const isExpected = isTransient(error) || error.code === 'not-found' || error.code === 'stopped';
+    if (!isExpected) {
+      this.#raiseWarning(
+        `The program gets no events now: ${error.message}`,
+        'Correct the cause. The program keeps trying.',
+      );
     }
-    const isNew = !isUsual && clock.now() >= this.#warnsAtMs;
-    if (isNew) this.#warnsAtMs = clock.now() + warnAgainMs;
+    const isNew = !isExpected && clock.now() >= this.#nextWarningAtMs;
+    if (isNew) this.#nextWarningAtMs = clock.now() + warnAgainMs;
     logger[isNew ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     const pauseMs = retryPauseMs(clock, { budget: 'consumers', pause: rejoinMs }, error);
     this.#cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => void this.#join());
   }
 
-  #report(message: string, remedy: string): void {
+  #raiseWarning(message: string, remedy: string): void {
     const subject = `a program with ${consumerSubject(this.#request.stream, this.#request.consumer)}`;
-    this.#clearConcern = this.#parts.concerns.raise({ kind: 'stopped', subject, message, remedy });
+    this.#clearWarning = this.#parts.concerns.raise({ kind: 'stopped', subject, message, remedy });
   }
 
   #deliver({ chunk: { batches }, attempts, needsTurn }: Deliveries): void {
@@ -297,7 +300,7 @@ export class MemberSession implements LocalMember {
         fields,
       );
     }
-    this.#waiting.push({ pieces: batchesToPieces(batches), attempts: attempts.values(), batches, turn });
+    this.#waiting.push({ pieces: batchesToSlices(batches), attempts: attempts.values(), batches, turn });
     this.resume();
   }
 
@@ -305,20 +308,20 @@ export class MemberSession implements LocalMember {
    * Decodes a large chunk asynchronously and passes it on. It is dropped if the session ends or rejoins meanwhile,
    * because the leader then redelivers it.
    */
-  async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, capacity: ReadingCapacity): Promise<void> {
-    const isWanted = (): boolean => this.#waiting[0] === from;
+  async #passLarge(chunk: readonly LogBatch[], from: WaitingDeliveries, capacity: ReadingCapacity): Promise<void> {
+    const isCurrent = (): boolean => this.#waiting[0] === from;
     this.#isDecoding = true;
     try {
-      await capacity.decodeLarge(this.#reader.prepare(piece, isWanted));
-      if (isWanted()) this.#pass(piece, from.attempts);
+      await capacity.decodeLarge(this.#reader.prepare(chunk, isCurrent));
+      if (isCurrent()) this.#pass(chunk, from.attempts);
     } catch (error) {
-      if (isWanted()) this.#lose(ClusterError.from(error, 'internal'));
+      if (isCurrent()) this.#disconnect(ClusterError.from(error, 'internal'));
     }
     this.#isDecoding = false;
     this.resume();
   }
 
-  #pass(piece: readonly LogBatch[], attempts: Iterator<number, undefined>): void {
+  #pass(chunk: readonly LogBatch[], attempts: Iterator<number, undefined>): void {
     const onEvent = (event: StreamEvent): void => {
       this.#credit -= 1;
       this.#open += 1;
@@ -326,9 +329,9 @@ export class MemberSession implements LocalMember {
     };
     try {
       // The leader delivers only records that it could read, so there are no gaps.
-      for (const batch of piece) this.#reader.read(batch, onEvent, () => undefined);
+      for (const batch of chunk) this.#reader.read(batch, onEvent, () => undefined);
     } catch (error) {
-      this.#lose(ClusterError.from(error, 'internal'));
+      this.#disconnect(ClusterError.from(error, 'internal'));
     }
   }
 }

@@ -167,9 +167,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     // Do not wait for events whose `ackWait` has expired: the leader has taken them back. The exception is the event
     // that the loop body is processing, however long it takes.
     const oldestMs = this.#clock.now() - toRules(this.#request.settings).ackWaitMs;
-    const inHand = this.#waiting === undefined ? this.#lastGiven : undefined;
+    const current = this.#waiting === undefined ? this.#lastGiven : undefined;
     for (const [sequence, sinceMs] of this.#unsettled) {
-      if (sinceMs >= oldestMs || sequence === inHand) continue;
+      if (sinceMs >= oldestMs || sequence === current) continue;
       this.#unsettled.delete(sequence);
       this.#hasAbandoned = true;
     }

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
 import { within } from '../../../base/time/waiting.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { HeldRow } from './held-stream.js';
 
 /** The two sources that can confirm to the leader of a strict stream that it has no successor. */
@@ -11,7 +11,7 @@ export interface Witnesses {
   readonly isReplaced: () => Promise<boolean>;
 }
 
-const answerMs = 5000;
+const timeoutMs = 5000;
 
 /**
  * Rejects with `unavailable` if another node may have issued a receipt. A leader that was paused or partitioned does
@@ -19,22 +19,26 @@ const answerMs = 5000;
  * listed follower and must be recorded in the registry, so a confirmation from either all followers or the registry is
  * enough.
  */
-export async function checkLeader(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
+export async function checkLeader(
+  row: HeldRow,
+  { copies, isReplaced }: Witnesses,
+  parts: ReplicationParts,
+): Promise<void> {
   const { stream, id } = row;
-  const askCopies = async (): Promise<boolean> => {
-    const answers = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
-    const follows = answers.map((status) => {
+  const checkFollowers = async (): Promise<boolean> => {
+    const statuses = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
+    const follows = statuses.map((status) => {
       return status.kind === 'holder' && row.terms.some((term) => term.id === status.terms.at(-1)?.id);
     });
     return copies.length > 0 && !follows.includes(false);
   };
-  const proofs = [askCopies(), isReplaced().then((is) => !is)].map(async (isLeader) => {
+  const proofs = [checkFollowers(), isReplaced().then((is) => !is)].map(async (isLeader) => {
     if (!(await isLeader)) throw new ClusterError('conflict', 'another node may have taken over');
   });
   try {
-    await within(parts.clock, answerMs, Promise.any(proofs));
+    await within(parts.clock, timeoutMs, Promise.any(proofs));
   } catch (cause) {
-    const text = `node ${parts.self} may not be the leader of stream ${stream} any more, so it does not know the end: read again`;
-    throw new ClusterError('unavailable', text, { cause });
+    const message = `node ${parts.self} may not be the leader of stream ${stream} any more, so it does not know the end: read again`;
+    throw new ClusterError('unavailable', message, { cause });
   }
 }

@@ -6,7 +6,7 @@ import { Listeners } from '../../../base/listeners.js';
  * Timeout for the confirmation of a record. It is shorter than the deadline of a call, so that remote writers get this
  * error too.
  */
-const confirmMs = 9000;
+const confirmTimeoutMs = 9000;
 
 interface Waiter {
   readonly next: number;
@@ -48,16 +48,16 @@ export class Confirmations {
     if (this.#isEnded) return Promise.reject(this.#endError());
     return new Promise((resolve, reject) => {
       this.awaitedAtMs = this.#clock.now();
-      this.#waiters.push({ next, revision, untilMs: this.awaitedAtMs + confirmMs, resolve, reject });
+      this.#waiters.push({ next, revision, untilMs: this.awaitedAtMs + confirmTimeoutMs, resolve, reject });
       this.#onWait();
     });
   }
 
-  confirm(next: number, revision: number, copies: number): void {
+  confirm(next: number, revision: number, replicaCount: number): void {
     if (this.#isEnded) return;
     this.next = Math.max(this.next, next);
     this.#revision = Math.max(this.#revision, revision);
-    this.copies = copies;
+    this.copies = replicaCount;
     for (const { resolve } of this.#take((one) => one.next <= next && one.revision <= revision)) resolve();
     this.changes.tell(undefined);
   }
@@ -66,8 +66,8 @@ export class Confirmations {
   expire(): void {
     const nowMs = this.#clock.now();
     for (const { reject } of this.#take(({ untilMs }) => untilMs <= nowMs)) {
-      const text = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored`;
-      reject(new ClusterError('deadline-exceeded', text));
+      const message = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored`;
+      reject(new ClusterError('deadline-exceeded', message));
     }
   }
 

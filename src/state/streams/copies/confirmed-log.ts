@@ -2,7 +2,7 @@ import { invariant } from '../../../base/assert.js';
 import { readField } from '../../../base/errors.js';
 import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
-import type { DiskTrouble } from './disk-trouble.js';
+import type { DiskMonitor } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import type { Repairs } from './repairs.js';
@@ -14,14 +14,14 @@ import type { Repairs } from './repairs.js';
 export class ConfirmedLog extends OwnLog {
   /** True once a write has failed with `disk-failed`. A follower should then take over. */
   hasFailed = false;
-  readonly #trouble: DiskTrouble;
+  readonly #diskMonitor: DiskMonitor;
   readonly #confirmations: Confirmations;
   readonly #repairs: Repairs;
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
-  constructor(held: HeldStream, confirmations: Confirmations, trouble: DiskTrouble) {
-    super(held, trouble);
-    this.#trouble = trouble;
+  constructor(held: HeldStream, confirmations: Confirmations, diskMonitor: DiskMonitor) {
+    super(held, diskMonitor);
+    this.#diskMonitor = diskMonitor;
     this.#repairs = held.repairs;
     this.#confirmations = confirmations;
   }
@@ -50,7 +50,7 @@ export class ConfirmedLog extends OwnLog {
 
   async #confirm(local: Promise<void>): Promise<void> {
     try {
-      await this.#trouble.watch(local);
+      await this.#diskMonitor.watch(local);
     } catch (error) {
       this.hasFailed ||= readField(error, 'code') === 'disk-failed';
       throw error;

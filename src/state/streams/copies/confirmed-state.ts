@@ -1,7 +1,7 @@
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
-import type { DiskTrouble } from './disk-trouble.js';
+import type { DiskMonitor } from './disk-trouble.js';
 
 /**
  * The state tables (consumers and positions) of a replicated stream on its leader. Changes are collected for each
@@ -12,12 +12,12 @@ export class ConfirmedState implements StreamState {
   revision = 0;
   readonly #store: StateStore;
   readonly #confirmations: Confirmations;
-  readonly #trouble: DiskTrouble;
-  /** One map per follower, with the latest change of each key. The follower's `CopySender` drains it. */
+  readonly #diskMonitor: DiskMonitor;
+  /** One map per follower, with the latest change of each key. The follower's `ReplicationSender` drains it. */
   readonly collectors: Set<Map<string, StateChange>> = new Set();
 
-  constructor(store: StateStore, confirmations: Confirmations, trouble: DiskTrouble) {
-    this.#trouble = trouble;
+  constructor(store: StateStore, confirmations: Confirmations, diskMonitor: DiskMonitor) {
+    this.#diskMonitor = diskMonitor;
     this.#store = store;
     this.#confirmations = confirmations;
   }
@@ -38,7 +38,7 @@ export class ConfirmedState implements StreamState {
   }
 
   async stored(): Promise<void> {
-    await Promise.all([this.#trouble.watch(this.#store.stored()), this.#confirmations.wait(0, this.revision)]);
+    await Promise.all([this.#diskMonitor.watch(this.#store.stored()), this.#confirmations.wait(0, this.revision)]);
   }
 
   #write(change: StateChange): void {
@@ -48,7 +48,7 @@ export class ConfirmedState implements StreamState {
     try {
       this.#store.write([change]);
     } catch (error) {
-      this.#trouble.recordError(error);
+      this.#diskMonitor.recordError(error);
       throw error;
     }
     for (const changes of this.collectors) changes.set(`${change.table} ${change.key}`, change);

@@ -6,17 +6,17 @@ import { waitUntil } from '../../../base/time/waiting.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';
-import { toEarlier } from '../keeping.js';
-import type { AdoptedStream, StreamsWithCopies } from '../stream-context.js';
-import type { CopyParts } from './copy-context.js';
+import { toLegacyDefinition } from '../keeping.js';
+import type { AdoptedStream, ReplicatedStreamManager } from '../stream-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type {
   CheckedRange,
-  CopyPeer,
-  CopyRequest,
-  CopyStart,
-  CopyUpdate,
+  ReplicationPeer,
+  ReplicationRequest,
+  ReplicationStart,
+  ReplicationUpdate,
   DiskRequest,
-  DropAnswer,
+  DropResponse,
   HeldRecords,
   ReplicaStatus,
   MergeOffer,
@@ -25,11 +25,11 @@ import type {
   Removal,
   StandbyRequest,
   StatusRequest,
-  StreamFacts,
+  StreamMetadata,
 } from './copy-peer.js';
 import { heldTable } from '../opening/stream-rows.js';
 import { bytesToHeldRow, type HeldRow } from './held-stream.js';
-import { InheritedCopies } from './inherited-copies.js';
+import { InheritedReplication } from './inherited-copies.js';
 import { PartitionSpread } from './partition-spread.js';
 import { RemovedStreams } from './removed-streams.js';
 import { StreamReplica } from './stream-replica.js';
@@ -39,7 +39,7 @@ import { StrictEntry } from './strict-entry.js';
  * Interval at which each replica checks its role and retries failed steps. One timer serves all streams, and runs only
  * while there are any.
  */
-const lookMs = 250;
+const checkIntervalMs = 250;
 /** How long `create` waits for the leader of a stream that already exists. */
 const leaderWaitMs = 9000;
 /** How long a stopping node stays a replica while its replacements catch up. */
@@ -57,7 +57,7 @@ const claimWaitMs = 500;
 
 /**
  * All replicated streams of which this node has records, with one `StreamReplica` for each. `LocalStreams` calls it to
- * create, redefine and remove streams, and other nodes call it as their `CopyPeer`. It routes each call to the right
+ * create, redefine and remove streams, and other nodes call it as their `ReplicationPeer`. It routes each call to the right
  * replica, which makes the decisions.
  *
  * `start` loads the replicas from the state store, and deletes those of removed streams. From then on, one timer lets
@@ -67,19 +67,19 @@ const claimWaitMs = 500;
  * `stop` first announces that the node is leaving, and waits for other nodes to replace it. No new replica is accepted
  * from then on. There is at most one replica per stream name.
  */
-export class CopiedStreams implements CopyPeer, StreamsWithCopies {
-  readonly #parts: CopyParts;
+export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManager {
+  readonly #parts: ReplicationParts;
   readonly #replicas = new Map<string, StreamReplica>();
   readonly #removed: RemovedStreams;
   readonly #spread: PartitionSpread;
   #cancelTimer: CancelTimer | undefined;
   #unlisten: readonly Unlisten[] = [];
-  #inherited: InheritedCopies | undefined;
+  #inherited: InheritedReplication | undefined;
   #isStopping = false;
   /** True while a step of the background check for corruption runs. */
   #isChecking = false;
 
-  constructor(parts: CopyParts) {
+  constructor(parts: ReplicationParts) {
     this.#parts = parts;
     this.#removed = new RemovedStreams(parts);
     this.#spread = new PartitionSpread(parts);
@@ -93,10 +93,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await Promise.allSettled(removed.map((replica) => replica.discard()));
     this.#unlisten = [
       directory.listen((stream) => void this.#replicas.get(stream)?.look()),
-      directory.listenToNodes(() => this.#look()),
+      directory.listenToNodes(() => this.#checkRoles()),
     ];
     directory.offerData({ copies: replicationOption, isLeaving: false });
-    if (replicationOption !== undefined) this.#inherited = new InheritedCopies(this.#parts);
+    if (replicationOption !== undefined) this.#inherited = new InheritedReplication(this.#parts);
     // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
     const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
     await Promise.all(replicas.map((replica) => replica.look()));
@@ -144,29 +144,29 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     try {
       await replica.create();
     } catch (error) {
-      if (isEnteredByOther(error) && (await this.#waitForLeader(stream))) return;
+      if (isRegisteredByOther(error) && (await this.#waitForLeader(stream))) return;
       throw error;
     }
     // The stream exists even if no follower catches up in time. The log and `info` report that.
     if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 
-  async adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
+  async adopt(metadata: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
     const { self, newId } = this.#parts;
     // The existing records form the first term.
     const terms = [{ id: newId(), number: 0, first: 1, home: self }];
-    const row: HeldRow = { format: 2, ...facts, holder: newId(), terms, isGrowing: true };
+    const row: HeldRow = { format: 2, ...metadata, holder: newId(), terms, isGrowing: true };
     // Write to the registry first, so that the stream stays unchanged if the registry is unreachable.
-    if (facts.definition.strict === true) await new StrictEntry(facts.stream, this.#parts).listAlone(row);
-    if (this.#isStopping || this.#replicas.has(facts.stream)) throw this.#busyError(facts.stream);
+    if (metadata.definition.strict === true) await new StrictEntry(metadata.stream, this.#parts).listAlone(row);
+    if (this.#isStopping || this.#replicas.has(metadata.stream)) throw this.#busyError(metadata.stream);
     await this.#add(row).adopt(async (held) => {
       try {
         await held.save({}, await release());
       } catch (error) {
         // If the new row is already in memory, the replica must stay. Its takeover writes the row again, and reports
         // the error if the disk still fails.
-        if (this.#parts.store.table(heldTable).has(facts.stream)) return;
-        this.#replicas.delete(facts.stream);
+        if (this.#parts.store.table(heldTable).has(metadata.stream)) return;
+        this.#replicas.delete(metadata.stream);
         throw error;
       }
     });
@@ -195,7 +195,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
   }
 
-  async open(request: CopyRequest): Promise<CopyStart> {
+  async open(request: ReplicationRequest): Promise<ReplicationStart> {
     const { stream, id, definition, createdMs, home: leader, format } = request;
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === leader;
@@ -204,7 +204,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
-  async update(update: CopyUpdate): Promise<void> {
+  async update(update: ReplicationUpdate): Promise<void> {
     await this.#find(update.stream).update(update);
   }
 
@@ -234,7 +234,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream, id).tryDisk(needsSpace === true);
   }
 
-  async drop(removal: Removal): Promise<DropAnswer> {
+  async drop(removal: Removal): Promise<DropResponse> {
     const { stream, id } = removal;
     const replica = this.#replicas.get(stream);
     this.#removed.add(removal);
@@ -266,11 +266,11 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     throw new ClusterError('unavailable', `node ${this.#parts.self} has no replica of stream ${stream}`);
   }
 
-  #addNew(facts: StreamFacts, format?: 2): StreamReplica {
+  #addNew(metadata: StreamMetadata, format?: 2): StreamReplica {
     const { local, newId } = this.#parts;
-    if (this.#isStopping || local.usesLog(facts.stream)) throw this.#busyError(facts.stream);
-    const least = toEarlier(facts.definition) === facts.definition ? 1 : 2;
-    return this.#add({ format: format ?? least, ...facts, holder: newId(), terms: [] });
+    if (this.#isStopping || local.usesLog(metadata.stream)) throw this.#busyError(metadata.stream);
+    const formatMin = toLegacyDefinition(metadata.definition) === metadata.definition ? 1 : 2;
+    return this.#add({ format: format ?? formatMin, ...metadata, holder: newId(), terms: [] });
   }
 
   #busyError(stream: string): ClusterError {
@@ -295,31 +295,31 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     );
   }
 
-  #look(): void {
+  #checkRoles(): void {
     for (const replica of this.#replicas.values()) void replica.look();
   }
 
   #add(row: HeldRow): StreamReplica {
     const replica = new StreamReplica(row, this.#parts, this.#removed, () => this.#replicas.delete(row.stream));
     this.#replicas.set(row.stream, replica);
-    this.#lookLater();
+    this.#scheduleCheck();
     return replica;
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     const { clock } = this.#parts;
-    this.#cancelTimer ??= atGrid(clock, lookMs, () => {
+    this.#cancelTimer ??= atGrid(clock, checkIntervalMs, () => {
       this.#cancelTimer = undefined;
       if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.check();
-      this.#look();
+      this.#checkRoles();
       if (!this.#isStopping) this.#spread.check(this.#replicas);
-      void this.#checkForDamage();
-      if (this.#replicas.size > 0) this.#lookLater();
+      void this.#checkForCorruption();
+      if (this.#replicas.size > 0) this.#scheduleCheck();
     });
   }
 
   /** Checks one part of one stream at a time, so that the load does not grow with the number of streams. */
-  async #checkForDamage(): Promise<void> {
+  async #checkForCorruption(): Promise<void> {
     if (this.#isChecking || this.#isStopping) return;
     this.#isChecking = true;
     await [...this.#replicas.values()].find(({ backgroundCheck }) => backgroundCheck.isDue)?.backgroundCheck.step();
@@ -328,6 +328,6 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 }
 
 /** True if another node has registered the same strict stream in the registry first. */
-function isEnteredByOther(error: unknown): boolean {
+function isRegisteredByOther(error: unknown): boolean {
   return readField(error, 'code') === 'conflict' || readField(readField(error, 'details'), 'home') !== undefined;
 }

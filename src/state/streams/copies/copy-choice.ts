@@ -3,10 +3,10 @@ import { findRendezvous } from '../../../base/rendezvous.js';
 import { spreadOverZones } from '../../../base/zone-spread.js';
 import { replicasOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
 
-type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
+type ChoiceParts = Pick<ReplicationParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
 /** Number of recent terms whose replicas are tried first, because they may still have most records. */
 const recentTerms = 3;
@@ -15,7 +15,7 @@ const recentTerms = 3;
  * Chooses the nodes for the followers of a stream. Each replica gets its own zone and host, if there are enough of
  * them.
  */
-export class CopyChoice {
+export class FollowerChoice {
   readonly #held: Pick<HeldStream, 'row'>;
   readonly #parts: ChoiceParts;
   /**
@@ -55,13 +55,13 @@ export class CopyChoice {
    * Reorders followers by preference. Those that share no zone with a preceding replica come first, then those that at
    * least share no host.
    */
-  spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
+  spread<T extends { readonly name: string }>(followers: readonly T[]): readonly T[] {
     const { self, hostOf, zoneOf } = this.#parts;
-    const hosts = [self, ...copies.map(({ name }) => name)].map(hostOf);
-    const apart = copies.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
+    const hosts = [self, ...followers.map(({ name }) => name)].map(hostOf);
+    const apart = followers.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
     return [
       ...spreadOverZones(apart, zoneOf(self), ({ name }) => zoneOf(name)),
-      ...copies.filter((copy) => !apart.includes(copy)),
+      ...followers.filter((follower) => !apart.includes(follower)),
     ];
   }
 
@@ -69,18 +69,18 @@ export class CopyChoice {
    * Returns the node for an additional follower, or for one that replaces a follower on a shared host or in a shared
    * zone.
    */
-  findNext(active: readonly string[], wanted: number): DataNode | undefined {
+  findNext(active: readonly string[], desiredCount: number): DataNode | undefined {
     const { self, hostOf, zoneOf } = this.#parts;
     const all = this.candidates();
     const staying = active.filter((name) => all.some((node) => node.name === name));
     const hosts = new Set([self, ...staying].map(hostOf));
     const zones = new Set([zoneOf(self), ...staying.flatMap((name) => zoneOf(name) ?? [])]);
-    if (hosts.size > wanted && zones.size > wanted) return undefined;
+    if (hosts.size > desiredCount && zones.size > desiredCount) return undefined;
     const free = all.filter(({ name }) => !active.includes(name));
     const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
     const inNewZone = distant.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
-    if (hosts.size > wanted) return this.#findAny(inNewZone);
-    const usable = staying.length < wanted ? free : distant;
+    if (hosts.size > desiredCount) return this.#findAny(inNewZone);
+    const usable = staying.length < desiredCount ? free : distant;
     return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
   }
 

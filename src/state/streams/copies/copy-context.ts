@@ -8,10 +8,10 @@ import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import type { DataNode } from '../stream-directory.js';
-import type { CopyPeer } from './copy-peer.js';
+import type { ReplicationPeer } from './copy-peer.js';
 
 /** The dependencies that all classes of stream replication share. */
-export interface CopyParts extends Pick<
+export interface ReplicationParts extends Pick<
   LocalStreamsParts,
   'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'
 > {
@@ -35,7 +35,7 @@ export interface CopyParts extends Pick<
   readonly replicationOption: ReplicationOption | undefined;
   /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
-  readonly peer: (node: string, timeoutMs?: number) => CopyPeer;
+  readonly peer: (node: string, timeoutMs?: number) => ReplicationPeer;
   /** Makes each member publish an event on this topic. Resolves with the names of the members. */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
   /** The registry, which only strict streams use. */
@@ -49,7 +49,7 @@ export interface CopyParts extends Pick<
 }
 
 /** Timeout of a call to a replica. A replica that exceeds it is retried once, and then replaced. */
-export const answerMs = 3000;
+export const responseTimeoutMs = 3000;
 
 /** Maximum bytes of records in one message to another node. */
 export const updateBytes: number = 1024 * 1024;

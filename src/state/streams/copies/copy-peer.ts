@@ -2,11 +2,11 @@ import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.j
 import type { LogBatch, LogGrace } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
-import type { CopyNames } from '../stream-directory.js';
+import type { FollowerNames } from '../stream-directory.js';
 import type { SequenceRange } from './damage.js';
 
 /** The response to `drop`: what the node has stored of the removal. On a full disk both fields may be false. */
-export interface DropAnswer {
+export interface DropResponse {
   /** The node has stored a tombstone with the id of the stream, so it can inform replicas that return later. */
   readonly isNoted: boolean;
   /** The node has neither files nor rows of the stream. */
@@ -49,13 +49,13 @@ export interface DiskRequest extends StreamIdentity {
 }
 
 /** The metadata that all replicas of a stream share. */
-export interface StreamFacts extends StreamIdentity {
+export interface StreamMetadata extends StreamIdentity {
   readonly definition: StreamDefinition;
   readonly createdMs: number;
 }
 
 /** The status of the leader (`home`). */
-export interface LeaderStatus extends TermHistory, CopyNames {
+export interface LeaderStatus extends TermHistory, FollowerNames {
   readonly kind: 'home';
   /** Earlier releases omit this field. */
   readonly isStrict?: boolean;
@@ -108,7 +108,7 @@ export interface CheckedRange {
 }
 
 /** A leader's request that a node become its follower. */
-export interface CopyRequest extends StreamFacts {
+export interface ReplicationRequest extends StreamMetadata {
   /** The name of the leader. */
   readonly home: string;
   /** The storage format of the stream, omitted if it is 1; see `HeldRow.format`. */
@@ -118,7 +118,7 @@ export interface CopyRequest extends StreamFacts {
 }
 
 /** The response to `open`. `next` is the first sequence that the follower needs. */
-export interface CopyStart {
+export interface ReplicationStart {
   readonly next: number;
   /** The id of the replica; see `HeldRow.holder`. */
   readonly holder: string;
@@ -132,7 +132,7 @@ export interface CopyStart {
 }
 
 /** The leader's changes since the previous update of a session. */
-export interface CopyUpdate {
+export interface ReplicationUpdate {
   readonly stream: string;
   readonly session: string;
   /** The oldest record that the leader shows to readers. During a grace period, `batches` may have older ones. */
@@ -185,12 +185,12 @@ export interface RecordingEnd extends StandbyRequest {
 }
 
 /** The calls between nodes with a data directory that replicate streams; see docs/internals/replication.md. */
-export interface CopyPeer {
+export interface ReplicationPeer {
   status(request: StatusRequest): Promise<ReplicaStatus>;
   /** Begins a session with a follower. The follower first aligns its log, and submits the records that only it has. */
-  open(request: CopyRequest): Promise<CopyStart>;
+  open(request: ReplicationRequest): Promise<ReplicationStart>;
   /** Sends changes to a follower. Resolves when they are stored. */
-  update(update: CopyUpdate): Promise<void>;
+  update(update: ReplicationUpdate): Promise<void>;
   /** Submits records to the leader. Resolves when the sender may delete them. */
   merge(offer: MergeOffer): Promise<void>;
   /** Makes a follower subscribe to the topics of the stream. Resolves when all members know the subscription. */
@@ -204,7 +204,7 @@ export interface CopyPeer {
   /** Resolves if the follower can store a change now. Earlier releases reject this call. */
   tryDisk(request: DiskRequest): Promise<void>;
   /** Notifies a node that the stream was removed. Earlier releases respond with `undefined`. */
-  drop(removal: Removal): Promise<DropAnswer | undefined>;
+  drop(removal: Removal): Promise<DropResponse | undefined>;
   /**
    * Notifies a leader of a removal that it missed. If the stream is in use, it continues with a new id. Earlier
    * releases reject this call.

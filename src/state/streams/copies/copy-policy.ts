@@ -2,8 +2,8 @@ import type { ClusterError } from '../../../base/errors.js';
 import { findMissingCapability } from '../../../host/capabilities.js';
 import type { PartitionMove } from '../machine/partition-moves.js';
 import type { DataNode } from '../stream-directory.js';
-import { CopyChoice } from './copy-choice.js';
-import type { CopyParts } from './copy-context.js';
+import { FollowerChoice } from './copy-choice.js';
+import type { ReplicationParts } from './copy-context.js';
 import { isDiskError } from './disk-trouble.js';
 import type { Follower, InSyncList, Leadership } from './in-sync-list.js';
 import { PreferredLeaders } from './preferred-leaders.js';
@@ -37,7 +37,7 @@ const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
 
 /**
  * Decides which nodes should follow a stream, and to which of them the leader should hand over. A wrong choice costs
- * time, but breaks no invariant of `InSyncList`. Normally `CopyChoice` spreads `copies - 1` followers over zones and
+ * time, but breaks no invariant of `InSyncList`. Normally `FollowerChoice` spreads `copies - 1` followers over zones and
  * hosts. Four situations change that:
  *
  * - A node is *degraded*: its disk is slow, or it was just partitioned. It would delay every receipt, so a strict
@@ -51,13 +51,13 @@ const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
  * - This node is *leaving*. A stream with one follower gets a second one, so that the next leader has a follower from
  *   its start.
  */
-export class CopyPolicy {
+export class ReplicationPolicy {
   readonly #leader: Leadership;
   readonly #followers: ReadonlyMap<string, Follower>;
   readonly #inSync: InSyncList;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   /** Chooses among the nodes that are not avoided. */
-  readonly #choice: CopyChoice;
+  readonly #choice: FollowerChoice;
   readonly #preferred: PreferredLeaders;
   /** The degraded nodes that the stream avoids. This node may be one of them. */
   #avoided: readonly string[] = [];
@@ -65,13 +65,18 @@ export class CopyPolicy {
   #moveRetryAtMs = Number.NEGATIVE_INFINITY;
   #isLeaving = false;
 
-  constructor(leader: Leadership, followers: ReadonlyMap<string, Follower>, inSync: InSyncList, parts: CopyParts) {
+  constructor(
+    leader: Leadership,
+    followers: ReadonlyMap<string, Follower>,
+    inSync: InSyncList,
+    parts: ReplicationParts,
+  ) {
     this.#leader = leader;
     this.#followers = followers;
     this.#inSync = inSync;
     this.#parts = parts;
     const dataNodes = (): readonly DataNode[] => parts.dataNodes().filter(({ name }) => !this.#isAvoided(name));
-    this.#choice = new CopyChoice(leader.held, { ...parts, dataNodes });
+    this.#choice = new FollowerChoice(leader.held, { ...parts, dataNodes });
     this.#preferred = new PreferredLeaders(leader.held.row.stream, parts);
   }
 

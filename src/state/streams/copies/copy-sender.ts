@@ -7,15 +7,15 @@ import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { readStreamState } from '../opening/stream-rows.js';
 import type { ConfirmedState } from './confirmed-state.js';
-import { answerMs, type CopyParts, updateBytes } from './copy-context.js';
-import type { CopyPeer, CopyStart } from './copy-peer.js';
+import { responseTimeoutMs, type ReplicationParts, updateBytes } from './copy-context.js';
+import type { ReplicationPeer, ReplicationStart } from './copy-peer.js';
 import type { HeldStream } from './held-stream.js';
 
 /**
  * Timeout for a follower that no other node can replace. A new session would need more round trips and syncs than the
  * slow call that it replaces.
  */
-const patientMs = 15_000;
+const longTimeoutMs = 15_000;
 
 /**
  * The highest `next` that a follower can have. This is `first` if a full disk has deleted a file before its sync ended,
@@ -26,14 +26,14 @@ export function sendableEnd({ first, end }: Log): number {
 }
 
 /** One session in which a leader sends its stream to a follower. It is not reused after an error. */
-export class CopySender {
+export class ReplicationSender {
   readonly node: NodeId;
   /** The follower has stored the records before `next`, and the state up to `revision`. */
   next = 0;
   revision = -1;
   readonly #held: HeldStream;
   readonly #state: ConfirmedState;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   readonly #session: string;
   readonly #changes = new Map<string, StateChange>();
   #reader: LogReader | undefined;
@@ -48,9 +48,9 @@ export class CopySender {
   /** True if the follower's disk is low, so hidden records are not sent. */
   #skipsHidden = false;
   /** Start time of the call in flight, if it has the long timeout. */
-  #patientSinceMs: number | undefined;
+  #longCallStartMs: number | undefined;
 
-  constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: CopyParts) {
+  constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: ReplicationParts) {
     this.node = node;
     this.#held = held;
     this.#state = state;
@@ -68,7 +68,7 @@ export class CopySender {
 
   /** True if the call in flight has exceeded the default timeout. */
   get isOverdue(): boolean {
-    return this.#patientSinceMs !== undefined && this.#parts.clock.now() - this.#patientSinceMs >= answerMs;
+    return this.#longCallStartMs !== undefined && this.#parts.clock.now() - this.#longCallStartMs >= responseTimeoutMs;
   }
 
   /** True if the follower has these terms, and all records before the last of them. */
@@ -76,11 +76,11 @@ export class CopySender {
     return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
   }
 
-  async open(isPatient: boolean): Promise<CopyStart> {
+  async open(hasLongTimeout: boolean): Promise<ReplicationStart> {
     const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    const start = await this.#beginCall(isPatient).open(format === 1 ? request : { ...request, format });
-    this.#patientSinceMs = undefined;
+    const start = await this.#beginCall(hasLongTimeout).open(format === 1 ? request : { ...request, format });
+    this.#longCallStartMs = undefined;
     // Such a follower would count towards the receipts of records that it never received.
     if (start.next > sendableEnd(this.#held.log)) {
       throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
@@ -91,7 +91,7 @@ export class CopySender {
   }
 
   /** Sends one update. Changes that arrive meanwhile are batched into the next one. */
-  async send(isPatient: boolean): Promise<void> {
+  async send(hasLongTimeout: boolean): Promise<void> {
     const { log } = this.#held;
     // Send only stored records (`end`). A follower that has more than the leader then proves that the leader's disk has
     // lost some.
@@ -108,7 +108,7 @@ export class CopySender {
     const { first, grace } = log;
     const changes = [...this.#changes.values()];
     this.#changes.clear();
-    await this.#beginCall(isPatient).update({
+    await this.#beginCall(hasLongTimeout).update({
       stream,
       session: this.#session,
       first,
@@ -120,7 +120,7 @@ export class CopySender {
       terms: terms === this.#terms ? undefined : terms,
       confirmed: confirmed === this.#confirmed ? undefined : confirmed,
     });
-    this.#patientSinceMs = undefined;
+    this.#longCallStartMs = undefined;
     this.next = next;
     this.revision = revision;
     this.#terms = terms;
@@ -143,8 +143,8 @@ export class CopySender {
     return this.#skipsHidden ? repairs.read(this.next) : repairs.readKept(this.next);
   }
 
-  #beginCall(isPatient: boolean): CopyPeer {
-    if (isPatient) this.#patientSinceMs = this.#parts.clock.now();
-    return this.#parts.peer(this.node.name, isPatient ? patientMs : answerMs);
+  #beginCall(hasLongTimeout: boolean): ReplicationPeer {
+    if (hasLongTimeout) this.#longCallStartMs = this.#parts.clock.now();
+    return this.#parts.peer(this.node.name, hasLongTimeout ? longTimeoutMs : responseTimeoutMs);
   }
 }

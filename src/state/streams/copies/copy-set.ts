@@ -10,8 +10,8 @@
  * failed and one because of its disk. Its logs are merged after a partition. In stored and wire names, `home` is the
  * leader and `copy` a follower.
  *
- * `CopyPolicy` decides which followers the stream should have. `InSyncList` stores the list, confirms records, and has
- * the invariants. `CopySet` runs a session with each follower, and changes the list until it matches the policy.
+ * `ReplicationPolicy` decides which followers the stream should have. `InSyncList` stores the list, confirms records, and has
+ * the invariants. `ReplicaSet` runs a session with each follower, and changes the list until it matches the policy.
  * `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
  *
  * A follower goes through three stages, and never back:
@@ -29,11 +29,11 @@ import { isFileStream } from '../../../cluster/access/system-names.js';
 import { invariant } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { LogFields } from '../../../base/logger.js';
-import { copiesOfTerm } from '../machine/term-history.js';
+import { followersOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
-import { answerMs, type CopyParts, updateBytes } from './copy-context.js';
-import { CopyPolicy } from './copy-policy.js';
-import { CopySender } from './copy-sender.js';
+import { responseTimeoutMs, type ReplicationParts, updateBytes } from './copy-context.js';
+import { ReplicationPolicy } from './copy-policy.js';
+import { ReplicationSender } from './copy-sender.js';
 import { isDiskError } from './disk-trouble.js';
 import { type Follower, InSyncList, type Leadership } from './in-sync-list.js';
 
@@ -56,11 +56,11 @@ const joinLagBytes = updateBytes / 4;
 const stalledJoinLagBytes = 4 * updateBytes;
 
 /** The followers of a stream, for as long as this node leads it. */
-export class CopySet {
+export class ReplicaSet {
   readonly inSync: InSyncList;
-  readonly policy: CopyPolicy;
+  readonly policy: ReplicationPolicy;
   readonly #leader: Leadership;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   /** The open sessions by node. `inSync` and `policy` read this map. */
   readonly #followers = new Map<string, Follower>();
   /**
@@ -84,11 +84,11 @@ export class CopySet {
   /** True after a warning. Further ones are suppressed until the stream is fully replicated again. */
   #hasWarned = false;
 
-  constructor(leader: Leadership, parts: CopyParts) {
+  constructor(leader: Leadership, parts: ReplicationParts) {
     this.#leader = leader;
     this.#parts = parts;
     this.inSync = new InSyncList(leader, this.#followers, parts);
-    this.policy = new CopyPolicy(leader, this.#followers, this.inSync, parts);
+    this.policy = new ReplicationPolicy(leader, this.#followers, this.inSync, parts);
   }
 
   /** True if the stream has all its followers in sync, and no session with any other node is open. */
@@ -180,7 +180,7 @@ export class CopySet {
     if (inSync.isStored(chosen)) this.#removeSurplus(chosen);
     else if (chosen.length > 0) void this.#writeList(() => inSync.store(chosen, () => this.#onListed(chosen)));
     else if (inSync.state !== 'alone' && !this.#awaitsFollower && policy.allowsAlone) {
-      void this.#writeList(() => this.#goOnAlone());
+      void this.#writeList(() => this.#continueAlone());
     }
   }
 
@@ -206,7 +206,7 @@ export class CopySet {
     this.#parts.logger.info('the replica of a stream is in sync', { stream, copy: this.inSync.names.join(', ') });
   }
 
-  async #goOnAlone(): Promise<void> {
+  async #continueAlone(): Promise<void> {
     const { stream, isGrowing } = this.#leader.held.row;
     await this.inSync.beginTerm([]);
     if (this.#awaitsFollower) return;
@@ -222,7 +222,7 @@ export class CopySet {
   // Running a session
 
   #add(node: DataNode): void {
-    const sender = new CopySender(node, this.#leader.held, this.#leader.state, this.#parts);
+    const sender = new ReplicationSender(node, this.#leader.held, this.#leader.state, this.#parts);
     const follower: Follower = { name: node.name, sender, stage: 'filling', start: undefined, isSending: false };
     this.#followers.set(node.name, follower);
     void this.#replicate(follower);
@@ -257,7 +257,7 @@ export class CopySet {
     const endBefore = log.end;
     // The current term says that this follower has every confirmed record, but it has lost some. Later records need a
     // term that does not name it.
-    if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(name)) {
+    if (sender.next < confirmations.next && followersOfTerm(held.row.terms.at(-1)).includes(name)) {
       await this.inSync.beginTerm(this.policy.chooseInSync());
     }
     for (let lagBefore = Infinity; ;) {
@@ -300,8 +300,8 @@ export class CopySet {
     // The longer timeout of an irreplaceable follower ends as soon as another one can take its place.
     for (const follower of this.#followers.values()) {
       if (!follower.sender.isOverdue || this.policy.isIrreplaceable(follower)) continue;
-      const text = `node ${follower.name} did not answer within ${answerMs} ms`;
-      void this.#onFailure(follower, new ClusterError('deadline-exceeded', text));
+      const message = `node ${follower.name} did not answer within ${responseTimeoutMs} ms`;
+      void this.#onFailure(follower, new ClusterError('deadline-exceeded', message));
     }
     if (this.isFullyReplicated) this.#pendingWarning = undefined;
     this.#warnIfDue();
@@ -352,8 +352,8 @@ export class CopySet {
     this.#warnOnce('a stream lacks a replica and looks for a node that keeps it', { copy, error });
   }
 
-  #warnOnce(text: string, fields: LogFields): void {
-    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#leader.held.row.stream, ...fields });
+  #warnOnce(message: string, fields: LogFields): void {
+    if (!this.#hasWarned) this.#parts.logger.warn(message, { stream: this.#leader.held.row.stream, ...fields });
     this.#hasWarned = true;
   }
 }

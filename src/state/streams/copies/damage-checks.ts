@@ -1,25 +1,25 @@
 import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldStream } from './held-stream.js';
 
 /** Delay before the first check. A node that has just started has more urgent work for its disk. */
 const firstCheckMs = 60_000;
 /** Interval between two checks of a whole stream. */
-const restMs = 6 * 3_600_000;
+const checkIntervalMs = 6 * 3_600_000;
 /** Bytes checked per step. A node runs one step every 250 ms, so it reads at most 1 MiB per second. */
 const stepBytes = 256 * 1024;
 
 /** Scrubs a stream: reads it slowly, so that corruption is repaired while another replica still has the records. */
 export class BackgroundCheck {
   readonly #held: HeldStream;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   #dueMs: number;
   /** The range that the running check has not read yet. */
-  #left: SequenceRange | undefined;
-  #hasFoundDamage = false;
+  #remaining: SequenceRange | undefined;
+  #hasFoundCorruption = false;
 
-  constructor(held: HeldStream, parts: CopyParts) {
+  constructor(held: HeldStream, parts: ReplicationParts) {
     this.#held = held;
     this.#parts = parts;
     this.#dueMs = parts.clock.now() + firstCheckMs;
@@ -34,15 +34,15 @@ export class BackgroundCheck {
     const { clock, logger } = this.#parts;
     try {
       const { log, repairs } = this.#held;
-      const left = this.#left ?? { first: firstRetainedOf(log), next: log.end };
-      const { next, damaged } = await repairs.check(left, stepBytes);
-      this.#hasFoundDamage ||= damaged.length > 0;
-      this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
-      if (this.#left !== undefined) return;
+      const remaining = this.#remaining ?? { first: firstRetainedOf(log), next: log.end };
+      const { next, damaged } = await repairs.check(remaining, stepBytes);
+      this.#hasFoundCorruption ||= damaged.length > 0;
+      this.#remaining = next < Math.min(remaining.next, log.end) ? { first: next, next: remaining.next } : undefined;
+      if (this.#remaining !== undefined) return;
       await repairs.trim();
       // Check again soon if corruption remains, because an offline replica may return.
-      this.#dueMs = clock.now() + (this.#hasFoundDamage ? 10 * firstCheckMs : restMs);
-      this.#hasFoundDamage = false;
+      this.#dueMs = clock.now() + (this.#hasFoundCorruption ? 10 * firstCheckMs : checkIntervalMs);
+      this.#hasFoundCorruption = false;
     } catch (error) {
       logger.info('the check of a stream for damage continues later', { stream: this.#held.row.stream, error });
       this.#dueMs = clock.now() + firstCheckMs;
@@ -56,14 +56,14 @@ export class BackgroundCheck {
  */
 export class SuccessorCheck {
   readonly #held: HeldStream;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   #term: string | undefined;
   /** For each replica, the sequence before which it is known to have every record. */
   readonly #checked = new Map<string, number>();
   /** The last message logged about a replica of an earlier release, so that it is not repeated. */
-  #told: string | undefined;
+  #lastMessage: string | undefined;
 
-  constructor(held: HeldStream, parts: CopyParts) {
+  constructor(held: HeldStream, parts: ReplicationParts) {
     this.#held = held;
     this.#parts = parts;
   }
@@ -82,7 +82,7 @@ export class SuccessorCheck {
     const first = this.#checked.get(node) ?? firstRetainedOf(log);
     if (first >= log.end) return true;
     if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
-      this.#tellOfEarlier(node);
+      this.#logEarlierRelease(node);
       return false;
     }
     const request = { stream: row.stream, id: row.id, first, next: log.end };
@@ -96,15 +96,15 @@ export class SuccessorCheck {
    * Logs that a replica of an earlier release cannot check its records, so the files here stay. That is a problem only
    * if this node has lost files and must rebuild its replica.
    */
-  #tellOfEarlier(replica: string): void {
+  #logEarlierRelease(replica: string): void {
     const { hasMissingFiles, row } = this.#held;
-    const text = hasMissingFiles
+    const message = hasMissingFiles
       ? 'a replica of a stream has lost files, and a leader of an earlier release cannot fill it again: update the leader'
       : 'an old replica of a stream stays until the nodes of the stream are upgraded';
-    if (text !== this.#told) {
-      this.#parts.logger[hasMissingFiles ? 'warn' : 'info'](text, { stream: row.stream, holder: replica });
+    if (message !== this.#lastMessage) {
+      this.#parts.logger[hasMissingFiles ? 'warn' : 'info'](message, { stream: row.stream, holder: replica });
     }
-    this.#told = text;
+    this.#lastMessage = message;
   }
 
   async #hasRecords({ first, next }: SequenceRange): Promise<boolean> {

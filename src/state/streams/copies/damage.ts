@@ -11,7 +11,7 @@ export interface SequenceRange {
 }
 
 /** Creates the gap that marks these records as corrupt. */
-export function damageAt({ first, next }: SequenceRange): GapBatch {
+export function createCorruptGap({ first, next }: SequenceRange): GapBatch {
   return { kind: 'gap', first, next, reason: 'damaged' };
 }
 
@@ -30,7 +30,7 @@ export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
  * True for a gap of corrupt records and for a placeholder. Set `isCleaned` if the stream removes single records,
  * because a batch of those resembles the remainder of a placeholder.
  */
-export function isDamage(batch: LogBatch, isCleaned: boolean): boolean {
+export function isCorrupt(batch: LogBatch, isCleaned: boolean): boolean {
   if (batch.kind === 'gap') return batch.reason === 'damaged';
   if (batch.body.length > 2 * recordHeadBytes || batch.origin !== undefined) return false;
   const cursor = new RecordCursor();
@@ -68,19 +68,19 @@ export function leadingRecords(batches: readonly LogBatch[]): readonly RecordBat
  * Finds replacements for a corrupt range. Resolves with batches that begin at its start and end within it, or with none
  * if the log was closed.
  */
-export type Mend = (damage: SequenceRange) => Promise<readonly LogBatch[]>;
+export type RepairRange = (corrupt: SequenceRange) => Promise<readonly LogBatch[]>;
 
-/** Reads a log, and replaces its corrupt ranges with the batches that `mend` finds. */
-export class MendingReader implements LogReader {
+/** Reads a log, and replaces its corrupt ranges with the batches that `repair` finds. */
+export class RepairingReader implements LogReader {
   readonly #reader: LogReader;
   readonly #isCleaned: boolean;
-  readonly #mend: Mend;
+  readonly #repair: RepairRange;
   #waiting: readonly LogBatch[] = [];
 
-  constructor(reader: LogReader, isCleaned: boolean, mend: Mend) {
+  constructor(reader: LogReader, isCleaned: boolean, repair: RepairRange) {
     this.#reader = reader;
     this.#isCleaned = isCleaned;
-    this.#mend = mend;
+    this.#repair = repair;
   }
 
   get position(): number {
@@ -90,19 +90,19 @@ export class MendingReader implements LogReader {
   async next(maxBytes: number): Promise<readonly LogBatch[]> {
     if (this.#waiting.length === 0) this.#waiting = await this.#reader.next(maxBytes);
     const waiting = this.#waiting;
-    const index = waiting.findIndex((batch) => isDamage(batch, this.#isCleaned));
-    const [damage] = waiting;
-    if (damage === undefined || index !== 0) {
+    const index = waiting.findIndex((batch) => isCorrupt(batch, this.#isCleaned));
+    const [corrupt] = waiting;
+    if (corrupt === undefined || index !== 0) {
       this.#waiting = index === -1 ? [] : waiting.slice(index);
       return index === -1 ? waiting : waiting.slice(0, index);
     }
-    const batches = await this.#mend({ first: damage.first, next: damage.next });
+    const batches = await this.#repair({ first: corrupt.first, next: corrupt.next });
     // The reader was closed meanwhile.
     if (this.#waiting !== waiting) return [];
-    const first = batches.at(-1)?.next ?? damage.first;
-    invariant(first <= damage.next, 'that a repair replaces only damaged records');
+    const first = batches.at(-1)?.next ?? corrupt.first;
+    invariant(first <= corrupt.next, 'that a repair replaces only damaged records');
     this.#waiting = waiting.slice(1);
-    if (first < damage.next) this.#waiting = [damageAt({ first, next: damage.next }), ...this.#waiting];
+    if (first < corrupt.next) this.#waiting = [createCorruptGap({ first, next: corrupt.next }), ...this.#waiting];
     return batches;
   }
 

@@ -6,7 +6,7 @@ import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 const hangMs = 6000;
 
 /** Detects that the disk of a leader is full or hanging. */
-export class DiskTrouble {
+export class DiskMonitor {
   readonly #clock: Clock;
   /** Start times of the disk operations in progress, oldest first. */
   readonly #waits = new Set<{ readonly sinceMs: number }>();

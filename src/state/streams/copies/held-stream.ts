@@ -4,7 +4,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import {
   type ConfirmedMark,
-  copiesOfTerm,
+  followersOfTerm,
   reachedTerms,
   type Term,
   type TermHistory,
@@ -14,12 +14,12 @@ import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js';
-import { isKeptAlike, toEarlier } from '../keeping.js';
+import { hasSameReplication, toLegacyDefinition } from '../keeping.js';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
-import { isBefore, type StreamPlace } from '../stream-directory.js';
+import { outranks, type StreamPlace } from '../stream-directory.js';
 import { StreamLeader } from '../stream-leader.js';
-import type { CopyParts } from './copy-context.js';
-import type { CopyUpdate, HeldRecords, StatusRequest, StreamFacts } from './copy-peer.js';
+import type { ReplicationParts } from './copy-context.js';
+import type { ReplicationUpdate, HeldRecords, StatusRequest, StreamMetadata } from './copy-peer.js';
 import { keepFileReserve } from './keep-file-reserve.js';
 import { createPlaceholder, type SequenceRange } from './damage.js';
 import { type Repair, Repairs } from './repairs.js';
@@ -28,7 +28,7 @@ import { type Repair, Repairs } from './repairs.js';
 const regainedBytes = 0x4000_0000;
 
 /** The row that a node stores for each replicated stream. */
-export interface HeldRow extends StreamFacts {
+export interface HeldRow extends StreamMetadata {
   /**
    * Becomes 2 once the stream uses a feature that earlier releases do not know. Those then get no replica, and refuse
    * to open the data directory.
@@ -74,7 +74,7 @@ export function describeChange(
   { definition: old, isGrowing }: HeldRow,
   definition: StreamDefinition,
 ): Partial<HeldRow> {
-  if (isKeptAlike(old, definition) && toEarlier(definition) === definition) return {};
+  if (hasSameReplication(old, definition) && toLegacyDefinition(definition) === definition) return {};
   const grows = (isGrowing === true || (old.copies ?? 1) === 1) && (definition.copies ?? 1) > 1;
   return { format: 2, isGrowing: grows ? true : undefined };
 }
@@ -96,7 +96,7 @@ export function describeChange(
 export class HeldStream {
   /** Random id of this run of the replica, which lasts from its start to its stop. */
   readonly run: string;
-  /** Records before this sequence are no longer needed, so followers may delete them; see `CopyUpdate.released`. */
+  /** Records before this sequence are no longer needed, so followers may delete them; see `ReplicationUpdate.released`. */
   released = 0;
   /**
    * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
@@ -109,7 +109,7 @@ export class HeldStream {
   isProven = false;
   /** True from a takeover until this node aligns its log with another leader. */
   wasLeader = false;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   #row: HeldRow;
   #log: Log | undefined;
   #repairs: Repairs | undefined;
@@ -124,12 +124,12 @@ export class HeldStream {
   /** The grace period of the leader's log, as of its last update. */
   #leaderGrace: LogGrace | undefined;
   /** The argument of the last `keepFrom`. It survives a reopening. */
-  #keptFrom = 0;
+  #retainedFrom = 0;
   /** True from dropping records for a full disk until `checkSpace` succeeds. */
   #hasDropped = false;
 
   /** `mayDropAlone` decides whether a nearly full disk may drop records that no other leader has deleted. */
-  constructor(row: HeldRow, parts: CopyParts, mayDropAlone: (isFull: boolean) => boolean) {
+  constructor(row: HeldRow, parts: ReplicationParts, mayDropAlone: (isFull: boolean) => boolean) {
     this.run = parts.newId();
     this.#row = row;
     this.#parts = parts;
@@ -168,8 +168,8 @@ export class HeldStream {
   /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
   get stoppedRun(): string | undefined {
     const { stopped } = this.#row;
-    const isWhole = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.hasMissingFiles;
-    return isWhole ? stopped.run : undefined;
+    const isIntact = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.hasMissingFiles;
+    return isIntact ? stopped.run : undefined;
   }
 
   get statusRequest(): StatusRequest {
@@ -189,7 +189,7 @@ export class HeldStream {
     const { definition, createdMs } = this.row;
     const term = reachedTerms(this.history).at(-1)?.number;
     if (term === undefined || createdMs === place.createdMs) return false;
-    return isBefore({ home: this.#parts.self, definition, createdMs, term }, place);
+    return outranks({ home: this.#parts.self, definition, createdMs, term }, place);
   }
 
   async open(): Promise<void> {
@@ -229,7 +229,7 @@ export class HeldStream {
   /** Called after an update. Returns true if this node is now a complete follower. */
   noteIfComplete(): boolean {
     const last = this.#row.terms.at(-1);
-    const isComplete = this.#isCopy() && (last?.first ?? 0) <= this.log.next;
+    const isComplete = this.#isFollower() && (last?.first ?? 0) <= this.log.next;
     this.isProven ||= isComplete;
     if (isComplete) this.hasLostEnd = false;
     return isComplete;
@@ -274,7 +274,7 @@ export class HeldStream {
 
   /** Lets retention delete the records before `sequence`. */
   keepFrom(sequence: number): void {
-    this.#keptFrom = sequence;
+    this.#retainedFrom = sequence;
     this.#hold?.move(sequence);
   }
 
@@ -327,7 +327,7 @@ export class HeldStream {
    * Adopts the id and the definition of the leader, of whose log the local one is a prefix. Resolves with false if the
    * leader has a different stream.
    */
-  async follow({ id, definition }: StreamFacts, format: 2 | undefined): Promise<boolean> {
+  async follow({ id, definition }: StreamMetadata, format: 2 | undefined): Promise<boolean> {
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
     if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
@@ -340,7 +340,7 @@ export class HeldStream {
 
   /** Stores `HeldRow.confirmed`. Never rejects. */
   markConfirmed(confirmed: ConfirmedMark): Promise<void> {
-    return this.#note({ confirmed });
+    return this.#trySave({ confirmed });
   }
 
   /**
@@ -349,7 +349,7 @@ export class HeldStream {
    */
   async markStopped(): Promise<void> {
     if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
-    await this.#note({ stopped: { run: this.run, next: this.#log.end } });
+    await this.#trySave({ stopped: { run: this.run, next: this.#log.end } });
   }
 
   /** Truncates the log, so that its next record gets the sequence `from`; see `Log.cutEnd`. */
@@ -362,29 +362,34 @@ export class HeldStream {
       await repairs.close();
       const known = this.#row.repairs ?? [];
       if (known.some(({ next }) => next > from)) {
-        const kept = known.filter(({ first }) => first < from);
-        await this.save({ repairs: kept.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })) });
+        const retained = known.filter(({ first }) => first < from);
+        await this.save({
+          repairs: retained.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })),
+        });
       }
       invariant(this.#row.repairs?.some(({ next }) => next > from) !== true, 'no repair of a record that is cut');
       await log.cutEnd(from);
     } finally {
-      this.released = this.#keptFrom = 0;
+      this.released = this.#retainedFrom = 0;
       this.#use(log);
     }
   }
 
   /** Stores an update from the leader. With `isFirst`, its consumers and positions replace the local ones. */
-  apply(update: CopyUpdate, isFirst: boolean): Promise<void> {
+  apply(update: ReplicationUpdate, isFirst: boolean): Promise<void> {
     // Set these first, because a full disk refuses the update until it has dropped the records that the leader has
     // deleted.
     this.#leaderFirst = update.first;
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
-    if (!isFileStream(this.#row.stream) || this.#isCopy()) return this.#store(update, isFirst);
+    if (!isFileStream(this.#row.stream) || this.#isFollower()) return this.#store(update, isFirst);
     return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
   }
 
-  async #store({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
+  async #store(
+    { first, released = first, batches, changes, terms }: ReplicationUpdate,
+    isFirst: boolean,
+  ): Promise<void> {
     const { store, local } = this.#parts;
     const { stream, definition } = this.#row;
     // Store terms before their records, which would otherwise count as records of the previous term.
@@ -428,7 +433,7 @@ export class HeldStream {
   }
 
   /** Stores an optional change of the row. A failure is only logged. */
-  async #note(change: Partial<HeldRow>): Promise<void> {
+  async #trySave(change: Partial<HeldRow>): Promise<void> {
     try {
       await this.save(change);
     } catch (error) {
@@ -440,8 +445,8 @@ export class HeldStream {
   }
 
   /** True if the last term names this node as a follower. */
-  #isCopy(): boolean {
-    return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
+  #isFollower(): boolean {
+    return followersOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
   }
 
   /**
@@ -461,7 +466,8 @@ export class HeldStream {
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
     // Followers with full disks confirm nothing until the leader has deleted records, so the leader cannot wait for the
     // next confirmation.
-    if (this.#isShrinking) this.keepFrom(Math.min(log.end, Math.max(this.#keptFrom, this.#row.confirmed?.next ?? 0)));
+    if (this.#isShrinking)
+      this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
   }
 
   get #isShrinking(): boolean {

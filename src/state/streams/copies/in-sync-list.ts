@@ -1,13 +1,13 @@
 import { invariant, must } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
+import { addTerm, followersOfTerm, type Term } from '../machine/term-history.js';
 import { checkLeader } from './check-leader.js';
 import type { Confirmations } from './confirmations.js';
 import type { ConfirmedState } from './confirmed-state.js';
-import type { CopyParts } from './copy-context.js';
-import type { CopyStart } from './copy-peer.js';
-import { type CopySender, sendableEnd } from './copy-sender.js';
+import type { ReplicationParts } from './copy-context.js';
+import type { ReplicationStart } from './copy-peer.js';
+import { type ReplicationSender, sendableEnd } from './copy-sender.js';
 import type { HeldStream } from './held-stream.js';
 import type { StrictEntry } from './strict-entry.js';
 
@@ -17,11 +17,11 @@ import type { StrictEntry } from './strict-entry.js';
  */
 export interface Follower {
   readonly name: string;
-  readonly sender: CopySender;
-  /** `CopySet` explains the stages, and is the only one to change them. */
+  readonly sender: ReplicationSender;
+  /** `ReplicaSet` explains the stages, and is the only one to change them. */
   stage: 'filling' | 'joining' | 'complete';
   /** The response to `open`, once it has arrived. It has the ids by which the registry knows the replica. */
-  start: CopyStart | undefined;
+  start: ReplicationStart | undefined;
   isSending: boolean;
 }
 
@@ -73,12 +73,12 @@ const termStep = { strict: 0, notStrict: 2 };
 export class InSyncList {
   readonly #leader: Leadership;
   readonly #followers: ReadonlyMap<string, Follower>;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   #state: ListState = { kind: 'stale' };
   #isDeposed = false;
   #registrySeenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(leader: Leadership, followers: ReadonlyMap<string, Follower>, parts: CopyParts) {
+  constructor(leader: Leadership, followers: ReadonlyMap<string, Follower>, parts: ReplicationParts) {
     this.#leader = leader;
     this.#followers = followers;
     this.#parts = parts;
@@ -156,7 +156,7 @@ export class InSyncList {
     const { held, strict } = this.#leader;
     const { row, log } = held;
     const names = namesOf(followers);
-    if (copiesOfTerm(row.terms.at(-1)).join() === names.join()) {
+    if (followersOfTerm(row.terms.at(-1)).join() === names.join()) {
       await this.#parts.store.stored();
       return;
     }
@@ -222,8 +222,8 @@ export class InSyncList {
   async checkLeader(): Promise<void> {
     const { strict, firstTerm, held } = this.#leader;
     if (strict === undefined) return;
-    const copies = this.state === 'stored' ? this.names : [];
-    await checkLeader(held.row, { copies, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
+    const followers = this.state === 'stored' ? this.names : [];
+    await checkLeader(held.row, { copies: followers, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
   }
 
   /** False once the follower is removed, even if its node has a new session. */

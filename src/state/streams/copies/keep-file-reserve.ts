@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { spaceForFiles } from '../../../io/storage/disk-watch.js';
-import type { CopyParts } from './copy-context.js';
-import type { CopyUpdate } from './copy-peer.js';
+import type { ReplicationParts } from './copy-context.js';
+import type { ReplicationUpdate } from './copy-peer.js';
 
 /**
  * Calls `write` for a new replica of a file, or rejects with `disk-full` if that would use the disk's reserve. An
@@ -9,8 +9,8 @@ import type { CopyUpdate } from './copy-peer.js';
  * drops records to make space.
  */
 export async function keepFileReserve(
-  { readHeadroom, self, arrivingFiles }: CopyParts,
-  batches: CopyUpdate['batches'],
+  { readHeadroom, self, arrivingFiles }: ReplicationParts,
+  batches: ReplicationUpdate['batches'],
   write: () => Promise<void>,
 ): Promise<void> {
   const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
@@ -21,8 +21,8 @@ export async function keepFileReserve(
   try {
     const headroom = bytes === 0 ? undefined : await readHeadroom?.();
     if (headroom !== undefined && spaceForFiles(headroom) < neededBytes) {
-      const text = `the disk of node ${self} has no space for a replica, because files leave a reserve`;
-      throw new ClusterError('disk-full', text);
+      const message = `the disk of node ${self} has no space for a replica, because files leave a reserve`;
+      throw new ClusterError('disk-full', message);
     }
     await write();
   } finally {

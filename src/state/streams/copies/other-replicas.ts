@@ -1,10 +1,10 @@
 import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** A node's response to `status`. */
-interface ReplicaAnswer {
+interface StatusResponse {
   readonly node: string;
   /** `undefined` if the node did not respond. */
   readonly status: ReplicaStatus | undefined;
@@ -56,54 +56,54 @@ export class OtherReplicas {
    */
   readonly hasPartner: boolean;
 
-  constructor(row: HeldRow, own: Candidate, asked: readonly ReplicaAnswer[]) {
-    const answers = asked.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
-    const replicas = answers.flatMap(({ node, status }) => {
+  constructor(row: HeldRow, own: Candidate, queried: readonly StatusResponse[]) {
+    const responses = queried.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
+    const replicas = responses.flatMap(({ node, status }) => {
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
     const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
-    this.offline = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
-    this.hasAllResponses = answers.length === asked.length;
-    this.responded = answers
+    this.offline = partners.filter((name) => name !== own.node && !responses.some(({ node }) => node === name));
+    this.hasAllResponses = responses.length === queried.length;
+    this.responded = responses
       .filter(({ status }) => status.kind !== 'none' || status.isStopping !== true)
       .map(({ node }) => node);
-    this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
+    this.working = responses.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
     const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
-    const isHeard = ({ status }: (typeof answers)[number]): boolean =>
+    const isAccountedFor = ({ status }: (typeof responses)[number]): boolean =>
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
-    this.accountedFor = answers.filter(isHeard).map(({ node }) => node);
-    this.removals = answers.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
-    this.hasLeader = answers.some(({ status }) => {
+    this.accountedFor = responses.filter(isAccountedFor).map(({ node }) => node);
+    this.removals = responses.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
+    this.hasLeader = responses.some(({ status }) => {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
       return isSameStream(row, status);
     });
     this.ids = replicas.map(({ holder: replica }) => replica);
     this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
     // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
-    const knowsDamage = replicas.every(({ isDamaged }) => isDamaged !== undefined);
-    const [successor] = knowsDamage ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, knowsDamage, successor));
+    const ranksCorruption = replicas.every(({ isDamaged }) => isDamaged !== undefined);
+    const [successor] = ranksCorruption ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
+    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, ranksCorruption, successor));
     this.ahead = this.higherRanked.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
-    const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
-    const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(replicasOfTerm));
+    const lastWithFollower = row.terms.findLastIndex(({ copy }) => copy !== undefined);
+    const nodes = new Set(row.terms.slice(Math.max(0, lastWithFollower)).flatMap(replicasOfTerm));
     this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));
     this.hasPartner = replicas.some(({ node }) => nodes.has(node));
   }
 }
 
-/** Queries the status of every node with a data directory. The node `silent` is skipped, and counts as offline. */
-export async function askOthers(
+/** Queries the status of every node with a data directory. The node `unresponsive` is skipped, and counts as offline. */
+export async function queryOtherReplicas(
   row: HeldRow,
   own: Candidate,
-  parts: CopyParts,
-  silent?: string,
+  parts: ReplicationParts,
+  unresponsive?: string,
 ): Promise<OtherReplicas> {
   const { stream, id } = row;
-  const nodes = parts.dataNodes().flatMap(({ name }) => (name === silent ? [] : name));
+  const nodes = parts.dataNodes().flatMap(({ name }) => (name === unresponsive ? [] : name));
   const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
-  const answers = nodes.map((node, index) => {
+  const responses = nodes.map((node, index) => {
     const result = results[index];
     return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
   });
-  return new OtherReplicas(row, own, answers);
+  return new OtherReplicas(row, own, responses);
 }

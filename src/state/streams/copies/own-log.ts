@@ -10,13 +10,13 @@ import type {
   NewBatch,
   WriteTiming,
 } from '../../../io/storage/log.js';
-import type { DiskTrouble } from './disk-trouble.js';
+import type { DiskMonitor } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import type { Repairs } from './repairs.js';
 
 /**
  * The leader's local view of its log, which does not wait for followers. Readers get repairs in place of corrupt
- * records, and disk errors and hangs are reported to `DiskTrouble`.
+ * records, and disk errors and hangs are reported to `DiskMonitor`.
  */
 export class OwnLog implements Log {
   /** The id of the stream, which is the same on every leader. */
@@ -24,14 +24,14 @@ export class OwnLog implements Log {
   readonly #held: HeldStream;
   readonly #log: Log;
   readonly #repairs: Repairs;
-  readonly #trouble: DiskTrouble;
+  readonly #diskMonitor: DiskMonitor;
 
-  constructor(held: HeldStream, trouble: DiskTrouble) {
+  constructor(held: HeldStream, diskMonitor: DiskMonitor) {
     this.id = held.row.id;
     this.#held = held;
     this.#log = held.log;
     this.#repairs = held.repairs;
-    this.#trouble = trouble;
+    this.#diskMonitor = diskMonitor;
   }
 
   get end(): number {
@@ -74,7 +74,7 @@ export class OwnLog implements Log {
       },
       // Do not time a read at the end of the log. It waits for new records, and not for the disk.
       next: (maxBytes) =>
-        reader.position < this.#log.end ? this.#trouble.watch(reader.next(maxBytes)) : reader.next(maxBytes),
+        reader.position < this.#log.end ? this.#diskMonitor.watch(reader.next(maxBytes)) : reader.next(maxBytes),
       close: () => reader.close(),
     };
   }
@@ -92,7 +92,7 @@ export class OwnLog implements Log {
     try {
       return this.#log.append(record, timing);
     } catch (error) {
-      this.#trouble.recordError(error);
+      this.#diskMonitor.recordError(error);
       throw error;
     }
   }
@@ -101,7 +101,7 @@ export class OwnLog implements Log {
     try {
       return this.#log.appendBatch(batch);
     } catch (error) {
-      this.#trouble.recordError(error);
+      this.#diskMonitor.recordError(error);
       throw error;
     }
   }

@@ -1,10 +1,10 @@
 import { partitionOf } from '../keeping.js';
 import { findPartitionMove, type PartitionMove } from '../machine/partition-moves.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { StreamReplica } from './stream-replica.js';
 
 /** Interval between two checks, and so also between two moves. */
-const lookMs = 2000;
+const checkIntervalMs = 2000;
 /**
  * Time for which the set of nodes must be stable before anything moves, so that a rolling restart is rebalanced once,
  * at its end.
@@ -16,19 +16,19 @@ const settleMs = 30_000;
  * this node leads the partition that moves.
  */
 export class PartitionSpread {
-  readonly #parts: CopyParts;
-  #nodesText = '';
+  readonly #parts: ReplicationParts;
+  #nodesKey = '';
   #settledAtMs = 0;
-  #looksAtMs = 0;
+  #nextCheckAtMs = 0;
 
-  constructor(parts: CopyParts) {
+  constructor(parts: ReplicationParts) {
     this.#parts = parts;
   }
 
   check(replicas: ReadonlyMap<string, StreamReplica>): void {
     const { clock, directory } = this.#parts;
-    if (clock.now() < this.#looksAtMs) return;
-    this.#looksAtMs = clock.now() + lookMs;
+    if (clock.now() < this.#nextCheckAtMs) return;
+    this.#nextCheckAtMs = clock.now() + checkIntervalMs;
     const groups = new Set([...replicas.values()].flatMap(({ row }) => partitionOf(row.definition)?.group ?? []));
     if (groups.size === 0) return;
     const nodes = this.#findSettledNodes();
@@ -46,9 +46,12 @@ export class PartitionSpread {
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
     const all = [self, ...others.map(({ name }) => name)].toSorted();
     const avoided = degraded.findAvoided(() => all);
-    const text = JSON.stringify([others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(), avoided.toSorted()]);
-    if (text !== this.#nodesText) this.#settledAtMs = clock.now() + settleMs;
-    this.#nodesText = text;
+    const nodesKey = JSON.stringify([
+      others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(),
+      avoided.toSorted(),
+    ]);
+    if (nodesKey !== this.#nodesKey) this.#settledAtMs = clock.now() + settleMs;
+    this.#nodesKey = nodesKey;
     return clock.now() < this.#settledAtMs ? undefined : all.filter((name) => !avoided.includes(name));
   }
 

@@ -1,4 +1,4 @@
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 
 /**
  * Time that a leader gets to start its own work before it hands over. Nodes that start together do not begin their work
@@ -14,10 +14,10 @@ export class PreferredLeaders {
   /** The preferred leaders. Empty while this node has such work itself. */
   nodes: readonly string[] = [];
   readonly #stream: string;
-  readonly #parts: Pick<CopyParts, 'directory' | 'clock'>;
+  readonly #parts: Pick<ReplicationParts, 'directory' | 'clock'>;
   #sinceMs: number | undefined;
 
-  constructor(stream: string, parts: Pick<CopyParts, 'directory' | 'clock'>) {
+  constructor(stream: string, parts: Pick<ReplicationParts, 'directory' | 'clock'>) {
     this.#stream = stream;
     this.#parts = parts;
   }

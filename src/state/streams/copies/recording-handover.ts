@@ -9,7 +9,7 @@ import { waitUntil } from '../../../base/time/waiting.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
 import type { HostedStream } from '../hosted-stream.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { RecordingEnd, StandbyRequest } from './copy-peer.js';
 
 /** Timeout of each step in which all members take part. */
@@ -23,8 +23,8 @@ const standbyMaxMs = 60_000;
  */
 export async function handOverRecording(
   { leader, recorder }: HostedStream,
-  copy: string,
-  parts: CopyParts,
+  follower: string,
+  parts: ReplicationParts,
 ): Promise<void> {
   if (recorder === undefined) return;
   const { feed } = recorder;
@@ -41,12 +41,12 @@ export async function handOverRecording(
   subscription.update([...(definition.topics ?? []), marker]);
   await Promise.all([
     subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs }),
-    parts.peer(copy).standBy({ stream, marker }),
+    parts.peer(follower).standBy({ stream, marker }),
   ]);
   const members = await parts.publishMarkers(marker);
   await markers.waitFor(members);
   await recorder.finish();
-  await parts.peer(copy).endRecording({ stream, marker, members });
+  await parts.peer(follower).endRecording({ stream, marker, members });
 }
 
 /** The follower's side of the handover: buffers events until this node is the leader. */
@@ -65,7 +65,7 @@ export class Standby implements EarlyFeed {
   readonly #unmarked = new Set<string>();
   #hasMissed = false;
 
-  constructor({ stream, marker }: StandbyRequest, topics: readonly string[], { bus, clock }: CopyParts) {
+  constructor({ stream, marker }: StandbyRequest, topics: readonly string[], { bus, clock }: ReplicationParts) {
     this.#topics = topics;
     this.#sinceMs = clock.wallMs();
     this.#markers = new Markers(marker, clock);
@@ -152,7 +152,7 @@ class Markers {
   async waitFor(members: readonly string[]): Promise<void> {
     const missing = (): readonly string[] => members.filter((member) => !this.has(member));
     const hasAll = (): boolean => missing().length === 0;
-    if (await waitUntil(this.#clock, markerWaitMs, hasAll, (look) => void (this.#onMarker = look))) return;
+    if (await waitUntil(this.#clock, markerWaitMs, hasAll, (check) => void (this.#onMarker = check))) return;
     throw new ClusterError('deadline-exceeded', `the last events of ${missing().join(', ')} have not arrived`);
   }
 }

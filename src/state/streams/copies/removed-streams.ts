@@ -4,9 +4,9 @@ import type { StateTable } from '../../../io/storage/state-store.js';
 import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';
 import { findTerm, replicasOfTerm } from '../machine/term-history.js';
 import { unstoredRemovalError } from '../opening/closed-streams.js';
-import { PatientTable } from '../patient-table.js';
-import type { CopyParts } from './copy-context.js';
-import type { DropAnswer, Removal, RemovalNote, StreamIdentity } from './copy-peer.js';
+import { RetryingTable } from '../patient-table.js';
+import type { ReplicationParts } from './copy-context.js';
+import type { DropResponse, Removal, RemovalNote, StreamIdentity } from './copy-peer.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { StrictEntry } from './strict-entry.js';
 
@@ -14,7 +14,7 @@ import { StrictEntry } from './strict-entry.js';
  * Maximum number of tombstones. Above it the oldest is deleted, and a replica that has been offline since that removal
  * brings its stream back.
  */
-const notesMax = 10_000;
+const tombstonesMax = 10_000;
 
 /**
  * The tombstones (`RemovalNote`) of removed replicated streams, by stream id. Without them, a node that was offline
@@ -25,14 +25,14 @@ const notesMax = 10_000;
  * continues under a new id. See docs/internals/stream-repairs.md.
  */
 export class RemovedStreams {
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   readonly #table: StateTable;
-  readonly #ids: PatientTable;
+  readonly #ids: RetryingTable;
 
-  constructor(parts: CopyParts) {
+  constructor(parts: ReplicationParts) {
     this.#parts = parts;
     this.#table = createExemptTable(parts.store, 'removed streams');
-    this.#ids = new PatientTable(this.#table, parts.clock);
+    this.#ids = new RetryingTable(this.#table, parts.clock);
   }
 
   has(id: string): boolean {
@@ -50,7 +50,7 @@ export class RemovedStreams {
   add({ stream, id, by = this.#parts.self, history }: Removal): void {
     const nowMs = Math.floor(this.#parts.clock.wallMs());
     if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
-    if (this.#table.size > notesMax) this.#deleteOldest(id);
+    if (this.#table.size > tombstonesMax) this.#deleteOldest(id);
     this.#parts.directory.forgetLeader(stream);
   }
 
@@ -88,14 +88,14 @@ export class RemovedStreams {
       all.push(note);
       newId = toNextId(newId);
     }
-    const isServing = isLeader || this.#hasGivenWay(held);
+    const isServing = isLeader || this.#hasYielded(held);
     if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
     // A strict stream is in the registry after its removal only if it has become strict since.
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
     await held.save({ id: newId });
-    const text =
+    const message =
       'a stream continues, because it was used after a removal that this node missed: remove it again if nobody needs it';
-    this.#parts.logger.warn(text, { stream });
+    this.#parts.logger.warn(message, { stream });
     return true;
   }
 
@@ -108,12 +108,12 @@ export class RemovedStreams {
     await Promise.allSettled([deleting]);
     // No tombstone exists if the registry has refused the removal. The stream is then unchanged.
     if (!this.has(id)) return deleting;
-    const answers = new Map<string, DropAnswer | undefined>();
+    const responses = new Map<string, DropResponse | undefined>();
     const removal = { stream, id, ...this.find(id) };
-    const tell = async (node: string): Promise<unknown> => answers.set(node, await peer(node).drop(removal));
-    await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => tell(name))]);
+    const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
+    await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => notify(name))]);
     await deleting;
-    if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
+    if ([...responses.values()].some((response) => response?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
     // The last term of a leader with a full disk may have no follower, while the follower of an earlier term still has
     // its files.
@@ -125,14 +125,14 @@ export class RemovedStreams {
         ),
       )
       .flatMap(replicasOfTerm);
-    const hasDeleted = (node: string): boolean => answers.has(node) && answers.get(node)?.isDeleted !== false;
+    const hasDeleted = (node: string): boolean => responses.has(node) && responses.get(node)?.isDeleted !== false;
     await this.#store(id).catch((error: unknown) => {
       if (!replicas.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
     });
   }
 
   /** Waits for the local deletion, and reports how much of the removal is stored. */
-  async createDropResponse({ stream, id }: StreamIdentity): Promise<DropAnswer> {
+  async createDropResponse({ stream, id }: StreamIdentity): Promise<DropResponse> {
     const { closed } = this.#parts.local;
     await closed.whenTried(stream);
     const [{ status }] = await Promise.allSettled([this.#store(id)]);
@@ -150,7 +150,7 @@ export class RemovedStreams {
   #deleteOldest(newest: string): void {
     const others = [...this.#ids.entries()].filter(([id]) => id !== newest);
     const notes = others.map(([id, note]) => ({ id, atMs: Number(splitNote(note)[2] ?? 0) }));
-    for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - notesMax)) {
+    for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - tombstonesMax)) {
       this.#ids.delete(id);
     }
   }
@@ -175,7 +175,7 @@ export class RemovedStreams {
   }
 
   /** True for a leader that has just stepped down for a new stream of that name. */
-  #hasGivenWay({ row, wasLeader }: HeldStream): boolean {
+  #hasYielded({ row, wasLeader }: HeldStream): boolean {
     const place = this.#parts.directory.find(row.stream);
     return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
   }

@@ -6,9 +6,9 @@ import { firstRetainedOf, readRetained } from '../../../io/storage/hidden-record
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
 import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
 import { repairsLogName } from '../definition.js';
-import { type CopyParts, updateBytes } from './copy-context.js';
-import type { CheckedRange, StreamFacts } from './copy-peer.js';
-import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
+import { type ReplicationParts, updateBytes } from './copy-context.js';
+import type { CheckedRange, StreamMetadata } from './copy-peer.js';
+import { batchesBefore, createCorruptGap, leadingRecords, RepairingReader, type SequenceRange } from './damage.js';
 
 /**
  * A range of corrupt records that was fetched from another replica. The replacements begin at sequence `at` of the log
@@ -20,13 +20,13 @@ export interface Repair extends SequenceRange {
 
 /** Access to the stored row of the stream that is being repaired. */
 export interface RepairedStream {
-  readonly row: StreamFacts & { readonly terms: readonly Term[]; readonly repairs?: readonly Repair[] };
+  readonly row: StreamMetadata & { readonly terms: readonly Term[]; readonly repairs?: readonly Repair[] };
   save(change: { readonly repairs: readonly Repair[] }): Promise<void>;
 }
 
 /** How long consumers wait at corrupt records for an offline node, which may never return. */
-const patienceMs = 600_000;
-const askAgainMs = 2000;
+const offlineWaitMsMax = 600_000;
+const retryMs = 2000;
 
 /**
  * Replaces corrupt records of one open log with those of other replicas. The replacements go into a second log, and the
@@ -36,8 +36,8 @@ const askAgainMs = 2000;
 export class Repairs {
   readonly #stream: RepairedStream;
   readonly #log: Log;
-  readonly #parts: CopyParts;
-  readonly #inTurn = createSerializer();
+  readonly #parts: ReplicationParts;
+  readonly #serialize = createSerializer();
   #repairsLog: Log | undefined;
   /** The most recently reported range that no replica could repair, with the function that clears its warning. */
   #lost: { readonly first: number; readonly clear: () => void } | undefined;
@@ -46,7 +46,7 @@ export class Repairs {
   /** When consumers stop waiting for offline nodes. A successful repair resets it. */
   #waitsUntilMs: number | undefined;
 
-  constructor(stream: RepairedStream, log: Log, parts: CopyParts) {
+  constructor(stream: RepairedStream, log: Log, parts: ReplicationParts) {
     this.#stream = stream;
     this.#log = log;
     this.#parts = parts;
@@ -57,7 +57,7 @@ export class Repairs {
    * records.
    */
   read(from: number): LogReader {
-    return this.#mend(this.#log.read(from), (damage) => this.#fetch(damage));
+    return this.#withRepairs(this.#log.read(from), (corrupt) => this.#fetch(corrupt));
   }
 
   /**
@@ -65,19 +65,19 @@ export class Repairs {
    * may be the leader after a rollback.
    */
   readKept(from: number): LogReader {
-    return this.#mend(readRetained(this.#log, from), (damage) => this.#fetch(damage));
+    return this.#withRepairs(readRetained(this.#log, from), (corrupt) => this.#fetch(corrupt));
   }
 
-  /** Like `read`, but waits at corrupt records while a node that may have them is offline, for at most `patienceMs`. */
+  /** Like `read`, but waits at corrupt records while a node that may have them is offline, for at most `offlineWaitMsMax`. */
   readPatiently(from: number): LogReader {
     const { clock } = this.#parts;
-    return this.#mend(this.#log.read(from), async (damage) => {
+    return this.#withRepairs(this.#log.read(from), async (corrupt) => {
       for (;;) {
-        const isComplete = !this.#isReplicaAway(damage);
-        const batches = await this.#fetch(damage);
+        const isComplete = !this.#isReplicaOffline(corrupt);
+        const batches = await this.#fetch(corrupt);
         if (batches[0]?.kind !== 'gap' || isComplete) return batches;
-        if (clock.now() >= (this.#waitsUntilMs ??= clock.now() + patienceMs)) return batches;
-        await waitFor(clock, askAgainMs, (done) => this.#closing.add(done));
+        if (clock.now() >= (this.#waitsUntilMs ??= clock.now() + offlineWaitMsMax)) return batches;
+        await waitFor(clock, retryMs, (done) => this.#closing.add(done));
       }
     });
   }
@@ -88,7 +88,9 @@ export class Repairs {
   async readOwn({ first, next }: SequenceRange): Promise<readonly LogBatch[]> {
     const limit = Math.min(next, this.#log.end);
     if (first >= limit) return [];
-    const reader = this.#mend(readRetained(this.#log, first), (damage) => Promise.resolve([damageAt(damage)]));
+    const reader = this.#withRepairs(readRetained(this.#log, first), (corrupt) =>
+      Promise.resolve([createCorruptGap(corrupt)]),
+    );
     try {
       return batchesBefore(await reader.next(updateBytes), limit);
     } finally {
@@ -131,10 +133,10 @@ export class Repairs {
     this.#isClosed = true;
     this.#closing.tell(undefined);
     this.#lost?.clear();
-    await this.#inTurn(async () => this.#repairsLog?.close());
+    await this.#serialize(async () => this.#repairsLog?.close());
   }
 
-  #isReplicaAway({ first }: SequenceRange): boolean {
+  #isReplicaOffline({ first }: SequenceRange): boolean {
     const { self, dataNodes } = this.#parts;
     const { terms } = this.#stream.row;
     const since = Math.max(
@@ -150,13 +152,13 @@ export class Repairs {
     return this.#stream.row.repairs ?? [];
   }
 
-  #mend(reader: LogReader, findElsewhere: (damage: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
+  #withRepairs(reader: LogReader, findElsewhere: (corrupt: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
     const isCleaned = this.#stream.row.definition.retention?.eventsPerTopic !== undefined;
-    return new MendingReader(reader, isCleaned, async ({ first, next }) => {
+    return new RepairingReader(reader, isCleaned, async ({ first, next }) => {
       const stored = await this.#readStored({ first, next });
       if (stored.length > 0 || this.#isClosed) return stored;
       const later = this.#all.filter((repair) => repair.first > first);
-      return findElsewhere({ first, next: later.reduce((least, repair) => Math.min(least, repair.first), next) });
+      return findElsewhere({ first, next: later.reduce((min, repair) => Math.min(min, repair.first), next) });
     });
   }
 
@@ -181,25 +183,28 @@ export class Repairs {
     return stored ?? [];
   }
 
-  async #fetch(damage: SequenceRange): Promise<readonly LogBatch[]> {
-    const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#ask(name, damage)));
+  async #fetch(corrupt: SequenceRange): Promise<readonly LogBatch[]> {
+    const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#fetchFrom(name, corrupt)));
     // A node that does not respond is tried again by the next reader, and by the background check.
     const offers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     if (this.#isClosed) return [];
     const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
-    if (records !== undefined) return (await this.#withLog((log) => this.#store(log, damage.first, records))) ?? [];
+    if (records !== undefined) return (await this.#withLog((log) => this.#store(log, corrupt.first, records))) ?? [];
     // Report only up to the first end of a replica's gap, because that replica may have the rest.
-    const lost = { first: damage.first, next: Math.min(damage.next, ...offers.map(([gap]) => gap?.next ?? Infinity)) };
+    const lost = {
+      first: corrupt.first,
+      next: Math.min(corrupt.next, ...offers.map(([gap]) => gap?.next ?? Infinity)),
+    };
     this.#report(lost);
-    return [damageAt(lost)];
+    return [createCorruptGap(lost)];
   }
 
-  async #ask(node: string, damage: SequenceRange): Promise<readonly LogBatch[]> {
+  async #fetchFrom(node: string, corrupt: SequenceRange): Promise<readonly LogBatch[]> {
     const { stream, id } = this.#stream.row;
-    const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...damage });
+    const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...corrupt });
     // From the fork on, the same sequences denote different records.
     const fork = findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history);
-    return batchesBefore(batches, Math.min(fork, damage.next));
+    return batchesBefore(batches, Math.min(fork, corrupt.next));
   }
 
   async #store(log: Log, first: number, batches: readonly RecordBatch[]): Promise<readonly RecordBatch[]> {
@@ -229,7 +234,7 @@ export class Repairs {
 
   /** Runs `use` with exclusive access to the log of repairs. Resolves with `undefined` after `close`. */
   #withLog<T>(use: (log: Log) => Promise<T>): Promise<T | undefined> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       if (this.#isClosed) return undefined;
       // Record in the row that this log exists before creating it, so that it is deleted with the stream.
       if (this.#stream.row.repairs === undefined) await this.#stream.save({ repairs: [] });

@@ -2,14 +2,14 @@ import { ClusterError } from '../../../base/errors.js';
 import { findMissingCapability } from '../../../host/capabilities.js';
 import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
-import type { CopyNames } from '../stream-directory.js';
+import type { FollowerNames } from '../stream-directory.js';
 import { Confirmations } from './confirmations.js';
 import { ConfirmedLog } from './confirmed-log.js';
 import { ConfirmedState } from './confirmed-state.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { MergeOffer } from './copy-peer.js';
-import { CopySet } from './copy-set.js';
-import { DiskTrouble } from './disk-trouble.js';
+import { ReplicaSet } from './copy-set.js';
+import { DiskMonitor } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import { handOverRecording, type Standby } from './recording-handover.js';
@@ -31,7 +31,7 @@ const markMs = 5000;
  * `tick` periodically, and finally `stop`. It is never reused.
  *
  * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that receipts and readers see only confirmed records.
- * `CopySet` does the replication. The leader announces its term and followers in the directory, appends the records
+ * `ReplicaSet` does the replication. The leader announces its term and followers in the directory, appends the records
  * that returning replicas submit (`merge`), and watches its own disk.
  *
  * It never steps down by itself. It sets `mustStepDown` when it is deposed, its start or its disk has failed, or a
@@ -39,12 +39,12 @@ const markMs = 5000;
  */
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
-  readonly copies: CopySet;
+  readonly copies: ReplicaSet;
   readonly space: SpaceSearch;
   readonly #held: HeldStream;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   readonly #state: ConfirmedState;
-  readonly #trouble: DiskTrouble;
+  readonly #diskMonitor: DiskMonitor;
   #log: ConfirmedLog | undefined;
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
@@ -53,21 +53,21 @@ export class ReplicatedLeader {
   #mergedEnd = 0;
   #entryCheckedAt: number;
   #markedAt: number;
-  #isTryingCopy = false;
+  #isProbingFollowers = false;
   #hasStartFailed = false;
   /** A follower that could store a change while the local disk was full or hanging. */
-  #betterCopy: string | undefined;
+  #healthyFollower: string | undefined;
   /** The term and followers last announced in the directory, as JSON, so that an unchanged claim is not repeated. */
   #claimed = '';
 
-  constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: CopyParts) {
+  constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: ReplicationParts) {
     this.#held = held;
     this.#parts = parts;
     this.confirmations = new Confirmations(held.row.stream, parts.clock, () => this.#wake());
-    this.#trouble = new DiskTrouble(parts.clock);
-    this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
+    this.#diskMonitor = new DiskMonitor(parts.clock);
+    this.#state = new ConfirmedState(parts.store, this.confirmations, this.#diskMonitor);
     const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
-    this.copies = new CopySet({ ...leader, onChange: () => this.#claim() }, parts);
+    this.copies = new ReplicaSet({ ...leader, onChange: () => this.#claim() }, parts);
     this.space = new SpaceSearch(held, parts, () => ({
       complete: this.copies.inSync.names,
       able: this.#findDiskTargets(),
@@ -82,7 +82,7 @@ export class ReplicatedLeader {
   }
 
   /** The followers as they are announced to other nodes. */
-  get followerNames(): CopyNames {
+  get followerNames(): FollowerNames {
     const { names } = this.copies.inSync;
     return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
   }
@@ -90,7 +90,7 @@ export class ReplicatedLeader {
   /** True if the local disk has failed, is full, hangs or has lost files, and a follower can take over. */
   get mustHandOver(): boolean {
     const hasFailed = this.#log?.hasFailed === true || this.#held.hasMissingFiles;
-    return this.#electable.some((name) => hasFailed || name === this.#betterCopy);
+    return this.#electable.some((name) => hasFailed || name === this.#healthyFollower);
   }
 
   /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
@@ -102,12 +102,12 @@ export class ReplicatedLeader {
   async start(standby: Standby | undefined): Promise<void> {
     const { row } = this.#held;
     const { confirmations } = this;
-    const log = new ConfirmedLog(this.#held, confirmations, this.#trouble);
+    const log = new ConfirmedLog(this.#held, confirmations, this.#diskMonitor);
     this.#log = log;
     const hosting = this.#parts.local.host(row.stream, row.definition, {
       log,
       patientLog: { read: (from) => log.readPatiently(from) },
-      ownLog: new OwnLog(this.#held, this.#trouble),
+      ownLog: new OwnLog(this.#held, this.#diskMonitor),
       state: this.#state,
       replicaCount: () => confirmations.copies,
       inSyncFollowers: () => this.copies.inSync.names,
@@ -127,21 +127,21 @@ export class ReplicatedLeader {
   tick(): void {
     this.confirmations.expire();
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
-    if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
+    if (this.#diskMonitor.isBlocked && !this.#isProbingFollowers) void this.#probeFollowers();
     const checkMs = this.copies.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
     if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
     if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
     if (this.#hosted === undefined) return;
-    if (!this.mustHandOver) this.#betterCopy = undefined;
+    if (!this.mustHandOver) this.#healthyFollower = undefined;
     this.copies.tick();
     this.#claim();
   }
 
   /** Lets the follower record the topics of the stream from now on. Never rejects. */
-  async handOverRecording(copy = this.copy): Promise<void> {
-    if (this.#hosted === undefined || copy === undefined) return;
+  async handOverRecording(follower = this.copy): Promise<void> {
+    if (this.#hosted === undefined || follower === undefined) return;
     try {
-      await handOverRecording(this.#hosted, copy, this.#parts);
+      await handOverRecording(this.#hosted, follower, this.#parts);
     } catch (error) {
       const text = 'the replica of a stream has not taken over the recording, so the stream will show a gap';
       this.#parts.logger.warn(text, { stream: this.#held.row.stream, error });
@@ -249,21 +249,21 @@ export class ReplicatedLeader {
    * Searches for a follower whose disk works. If there is none, the stream stays here, because nobody could read it
    * without a leader.
    */
-  async #tryCopy(): Promise<void> {
+  async #probeFollowers(): Promise<void> {
     const { stream, id } = this.#held.row;
-    this.#isTryingCopy = true;
+    this.#isProbingFollowers = true;
     for (const name of this.#findDiskTargets()) {
       try {
         await this.#parts.peer(name).tryDisk({ stream, id });
         // Check again: after a pause of this process, the disk only seemed to hang.
-        if (this.#trouble.isBlocked) this.#betterCopy = name;
+        if (this.#diskMonitor.isBlocked) this.#healthyFollower = name;
         break;
       } catch (error) {
         this.#parts.logger.debug('a stream cannot move to its replica', { stream, error });
       }
     }
-    this.#trouble.reset();
-    this.#isTryingCopy = false;
+    this.#diskMonitor.reset();
+    this.#isProbingFollowers = false;
   }
 
   /**
@@ -273,7 +273,7 @@ export class ReplicatedLeader {
   #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
-    if (this.#trouble.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
+    if (this.#diskMonitor.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
     // Earlier releases do not announce their work, so their nodes count as able.
     const earlier = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
     const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);

@@ -1,5 +1,5 @@
 import { replicasOfTerm } from '../machine/term-history.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 
@@ -7,18 +7,18 @@ import type { HeldStream } from './held-stream.js';
  * Lifetime of a search result. The log calls `mayDrop` every 5 seconds while its disk is nearly full, so one result
  * serves the next two calls.
  */
-const answerAgeMaxMs = 12_000;
+const resultAgeMaxMs = 12_000;
 /** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
-const patienceMs = 600_000;
+const replicaWaitMsMax = 600_000;
 
 /** The complete followers, and those among them that may become the leader. */
-interface Copies {
+interface Followers {
   readonly complete: readonly string[];
   readonly able: readonly string[];
 }
 
 /** The result of querying the other replicas for free space. */
-interface Answer {
+interface SearchResult {
   readonly atMs: number;
   /** A complete follower with free space. */
   readonly target: string | undefined;
@@ -32,22 +32,22 @@ interface Answer {
  */
 export class SpaceSearch {
   readonly #held: HeldStream;
-  readonly #parts: CopyParts;
-  readonly #listCopies: () => Copies;
-  #answer: Answer | undefined;
+  readonly #parts: ReplicationParts;
+  readonly #listFollowers: () => Followers;
+  #result: SearchResult | undefined;
   #openSinceMs: number | undefined;
-  #isAsking = false;
+  #isSearching = false;
 
-  constructor(held: HeldStream, parts: CopyParts, listCopies: () => Copies) {
+  constructor(held: HeldStream, parts: ReplicationParts, listFollowers: () => Followers) {
     this.#held = held;
     this.#parts = parts;
-    this.#listCopies = listCopies;
+    this.#listFollowers = listFollowers;
   }
 
   /** The follower to which the leader should hand over. */
   get target(): string | undefined {
-    const target = this.#findAnswer()?.target;
-    return target !== undefined && this.#listCopies().able.includes(target) ? target : undefined;
+    const target = this.#findResult()?.target;
+    return target !== undefined && this.#listFollowers().able.includes(target) ? target : undefined;
   }
 
   /**
@@ -55,30 +55,30 @@ export class SpaceSearch {
    * refuses records (`isFull`) does not wait for offline replicas.
    */
   mayDrop(isFull: boolean): boolean {
-    const answer = this.#findAnswer();
-    if (!this.#isAsking) void this.#ask();
-    if (answer === undefined || answer.target !== undefined) return false;
+    const result = this.#findResult();
+    if (!this.#isSearching) void this.#search();
+    if (result === undefined || result.target !== undefined) return false;
     const nowMs = this.#parts.clock.now();
-    this.#openSinceMs = answer.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
-    return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= patienceMs;
+    this.#openSinceMs = result.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
+    return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= replicaWaitMsMax;
   }
 
-  #findAnswer(): Answer | undefined {
-    const answer = this.#answer;
-    return answer !== undefined && this.#parts.clock.now() - answer.atMs < answerAgeMaxMs ? answer : undefined;
+  #findResult(): SearchResult | undefined {
+    const result = this.#result;
+    return result !== undefined && this.#parts.clock.now() - result.atMs < resultAgeMaxMs ? result : undefined;
   }
 
-  async #ask(): Promise<void> {
+  async #search(): Promise<void> {
     const { self, clock } = this.#parts;
-    const { complete, able } = this.#listCopies();
+    const { complete, able } = this.#listFollowers();
     const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
     const partners = last === undefined ? [] : replicasOfTerm(last);
     const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
-    this.#isAsking = true;
+    this.#isSearching = true;
     const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
     const target = able.find((_, index) => spaces[index] === true);
-    this.#answer = { atMs: clock.now(), target, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
-    this.#isAsking = false;
+    this.#result = { atMs: clock.now(), target, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
+    this.#isSearching = false;
   }
 
   /** Resolves with `undefined` if the query fails for a reason other than the node's disk. */

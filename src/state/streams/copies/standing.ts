@@ -3,7 +3,7 @@
  * final decision.
  */
 import type { Logger } from '../../../base/logger.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import type { OtherReplicas } from './other-replicas.js';
 
@@ -37,13 +37,16 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logg
   if (higherRanked.length > 0) return false;
   if (hasAll || offline.length === 0) return true;
   if (mayWait) return false;
-  const text = 'a stream continues without a node that may have more records; they are added when it is back';
-  logger.warn(text, { stream: held.row.stream, node: offline.join(', ') });
+  const message = 'a stream continues without a node that may have more records; they are added when it is back';
+  logger.warn(message, { stream: held.row.stream, node: offline.join(', ') });
   return true;
 }
 
 /** True if this node is an in-sync follower, and another node could replace it. */
-export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory, dataNodes }: CopyParts): boolean {
+export function isReplaceableFollower(
+  { stream, format }: HeldRow,
+  { self, directory, dataNodes }: ReplicationParts,
+): boolean {
   const place = directory.find(stream);
   if (place?.present !== true || place.copies?.includes(self) !== true) return false;
   return dataNodes().some(({ name, isLeaving, isCurrent }) => {
@@ -59,7 +62,7 @@ export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory
 export function shouldDepose(
   leader: string,
   { row, isProven }: HeldStream,
-  { degraded, directory }: CopyParts,
+  { degraded, directory }: ReplicationParts,
 ): boolean {
   const { strict, topics } = row.definition;
   if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
@@ -68,7 +71,7 @@ export function shouldDepose(
 }
 
 /** True if this node may be missing confirmed records when it takes over, which sets `Term.isDoubtful`. */
-export function mayLackRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
+export function mayMissRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
   const isAlone = ids.length === 0 || missing.length > 0;
   return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));
 }

@@ -4,7 +4,7 @@ import { readRecordHead } from '../machine/record-head.js';
 import { findTerm, type Term } from '../machine/term-history.js';
 import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { scanLog } from '../reading/log-scan.js';
-import type { IndexPlace } from '../capacity/index-table.js';
+import type { IndexOwner } from '../capacity/index-table.js';
 import { RecentIds } from '../stream-index.js';
 
 /** A half-open range of consecutive sequences. */
@@ -30,7 +30,7 @@ export class StreamMerger {
    */
   readonly #known = new Map<string, Run[]>();
 
-  constructor(log: Log, fork: number, place: IndexPlace) {
+  constructor(log: Log, fork: number, place: IndexOwner) {
     this.fork = fork;
     this.ids = new RecentIds(log, place);
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);

@@ -2,17 +2,17 @@ import { invariant } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
 import { classifyFailure } from '../../../base/failures.js';
 import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
-import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
+import { addTerm, findFork, restoreLostTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { partitionOf } from '../keeping.js';
 import { isSpare, type StreamPlace } from '../stream-directory.js';
 import { ReplicatedLeader } from './replicated-leader.js';
-import { type CopyParts, updateBytes } from './copy-context.js';
+import { type ReplicationParts, updateBytes } from './copy-context.js';
 import type {
   CheckedRange,
-  CopyRequest,
-  CopyStart,
-  CopyUpdate,
+  ReplicationRequest,
+  ReplicationStart,
+  ReplicationUpdate,
   HeldRecords,
   ReplicaStatus,
   LeaderStatus,
@@ -27,22 +27,22 @@ import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { logDisagreement } from './log-disagreement.js';
-import { askOthers } from './other-replicas.js';
+import { queryOtherReplicas } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
 import { chooseNotes, type RemovedStreams } from './removed-streams.js';
-import { isNextLeader, isReplaceableCopy, mayLackRecords, shouldDepose, type Standing } from './standing.js';
+import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
-import { giveUpTail } from './tail.js';
+import { discardTail } from './tail.js';
 
 /** How long a node that may be missing records waits for the other nodes of its last term before it takes over. */
 const partnerWaitMs = 10_000;
 /** How long a replica of a strict stream that has all confirmed records still defers to another replica. */
-const patienceMs = 2000;
+const deferMs = 2000;
 /**
  * How long a replica waits for a new leader that the registry already names to start. It is shorter than the wait in
  * `#mayDrop`.
  */
-const enteredWaitMs = 15_000;
+const registeredLeaderWaitMs = 15_000;
 
 /**
  * A follower's session with the leader (`home`) whose updates it accepts. `isNew` is true until the first update is
@@ -55,7 +55,7 @@ interface Session {
 }
 
 /**
- * The role of this node in one replicated stream. `CopiedStreams` routes the calls of other nodes to it, and calls
+ * The role of this node in one replicated stream. `ReplicatedStreams` routes the calls of other nodes to it, and calls
  * `look` periodically, which compares the role with the directory and corrects it. See docs/internals/replication.md.
  *
  * - *waiting*: the node has records, but neither `#leader` nor `#session`. If the stream has no leader, it queries the
@@ -74,7 +74,7 @@ export class StreamReplica {
   readonly backgroundCheck: BackgroundCheck;
   readonly #successorCheck: SuccessorCheck;
   readonly #held: HeldStream;
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   readonly #entry: StrictEntry;
   readonly #removed: RemovedStreams;
   readonly #onDeleted: () => void;
@@ -104,13 +104,13 @@ export class StreamReplica {
   #isHanging = false;
   /** The node to which this one has handed the stream over. Set until the stream has a leader again. */
   #successor: string | undefined;
-  #isLooking = false;
+  #isCheckingRole = false;
   #isEnded = false;
   #isRemoved = false;
   /** The last logged reason why the stream has no leader, so that it is not logged again. */
-  #lastFault = '';
+  #lastReason = '';
 
-  constructor(row: HeldRow, parts: CopyParts, removed: RemovedStreams, onDeleted: () => void) {
+  constructor(row: HeldRow, parts: ReplicationParts, removed: RemovedStreams, onDeleted: () => void) {
     this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
     this.backgroundCheck = new BackgroundCheck(this.#held, parts);
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
@@ -135,7 +135,7 @@ export class StreamReplica {
    * still become one beforehand.
    */
   get isNeeded(): boolean {
-    return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableCopy(this.row, this.#parts);
+    return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableFollower(this.row, this.#parts);
   }
 
   status(): ReplicaStatus {
@@ -149,13 +149,13 @@ export class StreamReplica {
   }
 
   /**
-   * Serves `CopyPeer.read`. It bypasses the queue of steps, because a step of this node may be waiting for the caller.
+   * Serves `ReplicationPeer.read`. It bypasses the queue of steps, because a step of this node may be waiting for the caller.
    */
   read(range: SequenceRange): Promise<HeldRecords> {
     return this.#held.read(range);
   }
 
-  /** Serves `CopyPeer.check`. */
+  /** Serves `ReplicationPeer.check`. */
   check(range: SequenceRange): Promise<CheckedRange> {
     return this.#held.repairs.check(range, 8 * updateBytes);
   }
@@ -194,29 +194,29 @@ export class StreamReplica {
     this.#leader?.tick();
     const isSettled = this.#isSettled();
     if (isSettled) this.#endVacancy();
-    if (isSettled || this.#isLooking) return;
-    this.#isLooking = true;
+    if (isSettled || this.#isCheckingRole) return;
+    this.#isCheckingRole = true;
     try {
-      await this.#step(() => this.#settle());
-      this.#lastFault = '';
+      await this.#step(() => this.#correctRole());
+      this.#lastReason = '';
     } catch (error) {
-      if (!this.#isEnded) this.#lastFault = logDisagreement(this.row.stream, error, this.#lastFault, this.#parts);
+      if (!this.#isEnded) this.#lastReason = logDisagreement(this.row.stream, error, this.#lastReason, this.#parts);
     }
-    this.#isLooking = false;
+    this.#isCheckingRole = false;
   }
 
-  /** Serves `CopyPeer.open`: aligns the log with the leader's, and begins a session. */
-  follow({ home: leader, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
+  /** Serves `ReplicationPeer.open`: aligns the log with the leader's, and begins a session. */
+  follow({ home: leader, session, format, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
     return this.#step(async () => {
-      const place = this.#parts.directory.find(facts.stream);
+      const place = this.#parts.directory.find(metadata.stream);
       if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       const found = this.#strict?.readAhead();
       if (this.#held.hasMissingFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
-      if (!(await this.#held.follow(facts, format))) {
+      if (!(await this.#held.follow(metadata, format))) {
         // Both sides of a partition defined the stream. The leader now has all records of this one.
         await this.#delete();
         throw this.#refusal();
@@ -229,8 +229,8 @@ export class StreamReplica {
     });
   }
 
-  /** Serves `CopyPeer.update`. */
-  update(update: CopyUpdate): Promise<void> {
+  /** Serves `ReplicationPeer.update`. */
+  update(update: ReplicationUpdate): Promise<void> {
     return this.#step(async () => {
       const session = this.#session;
       // A deposed leader has an earlier session, and must not get a confirmation.
@@ -245,12 +245,12 @@ export class StreamReplica {
     });
   }
 
-  /** Serves `CopyPeer.tryDisk`. */
+  /** Serves `ReplicationPeer.tryDisk`. */
   tryDisk(needsSpace: boolean): Promise<void> {
     return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
   }
 
-  /** Serves `CopyPeer.standBy`. */
+  /** Serves `ReplicationPeer.standBy`. */
   async standBy(request: StandbyRequest): Promise<void> {
     const { topics } = this.row.definition;
     if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
@@ -260,7 +260,7 @@ export class StreamReplica {
     await this.#standby.ready();
   }
 
-  /** Serves `CopyPeer.endRecording`. */
+  /** Serves `ReplicationPeer.endRecording`. */
   async endRecording(end: RecordingEnd): Promise<void> {
     if (this.#standby?.isEnded !== false) throw this.#refusal();
     await this.#standby.complete(end);
@@ -289,10 +289,10 @@ export class StreamReplica {
    * open the log, because the disk may refuse that.
    */
   remove(note?: RemovalNote): Promise<void> {
-    return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(note)));
+    return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(note)));
   }
 
-  /** Serves `CopyPeer.dropLate`. Resolves with false if the stream continues. */
+  /** Serves `ReplicationPeer.dropLate`. Resolves with false if the stream continues. */
   removeLate({ id, ...note }: Removal): Promise<boolean> {
     return this.#step(async () => {
       if (id !== this.row.id) throw this.#refusal();
@@ -330,14 +330,14 @@ export class StreamReplica {
   }
 
   #step<T>(run: () => Promise<T>): Promise<T> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       this.#checkOpen();
       await this.#held.open();
       return run();
     });
   }
 
-  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+  #serialize<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#steps.then(run);
     // Keep the queue alive. The caller gets the error from `result`.
     this.#steps = result.catch(() => undefined);
@@ -360,9 +360,9 @@ export class StreamReplica {
       if (wasStrict && !isStrict) await this.#entry.listAlone(row);
       await this.#held.save({ definition, ...describeChange(row, definition) });
       await this.#takeOver();
-    } catch (fault) {
+    } catch (cause) {
       this.#leave(error);
-      throw fault;
+      throw cause;
     }
     if (wasStrict && !isStrict) await this.#entry.delete(row.id);
   }
@@ -382,30 +382,30 @@ export class StreamReplica {
     return this.#parts.clock.now() - this.#updatedAtMs <= idleMs && shouldDepose(leader, this.#held, this.#parts);
   }
 
-  async #settle(): Promise<void> {
+  async #correctRole(): Promise<void> {
     if (this.#isSettled()) return;
     if (this.#leader !== undefined) this.#successor = await this.#leader.prepareHandover();
     await this.#stepDown();
     const place = this.#parts.directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#held.isOlderThan(place);
     if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
-      await this.#succeed(isOlder);
+      await this.#runElection(isOlder);
       return;
     }
     if (this.#shouldDepose(place)) {
-      if (await this.#entry.isListed(this.row)) await this.#succeed(false, place.home);
+      if (await this.#entry.isListed(this.row)) await this.#runElection(false, place.home);
       return;
     }
     this.#endVacancy();
     const status = await this.#align(place.home);
-    if (status !== undefined) await this.#giveUpFiles(place.home, status);
+    if (status !== undefined) await this.#discardFiles(place.home, status);
   }
 
   /**
    * Discards the local files of a node that has lost some or is no longer needed. It may have records that the current
    * replicas cannot read, so those are checked first.
    */
-  async #giveUpFiles(leader: string, status: LeaderStatus): Promise<void> {
+  async #discardFiles(leader: string, status: LeaderStatus): Promise<void> {
     invariant(this.#leader === undefined, 'that a leader keeps its files');
     const term = status.terms.at(-1)?.id;
     if (this.#held.hasMissingFiles) {
@@ -417,24 +417,24 @@ export class StreamReplica {
     }
   }
 
-  /** Runs the election, and takes over if this node wins. The unresponsive leader `silent` is not queried. */
-  async #succeed(isOlder: boolean, silent?: string): Promise<void> {
+  /** Runs the election, and takes over if this node wins. The unresponsive leader `unresponsive` is not queried. */
+  async #runElection(isOlder: boolean, unresponsive?: string): Promise<void> {
     const { clock } = this.#parts;
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
-    const others = await askOthers(this.row, this.#candidate, this.#parts, silent);
+    const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
     this.#entry.review(others);
     if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
     const { isProven, stoppedRun, history } = this.#held;
-    const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
+    const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
     if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
-    const awaitsEntered = clock.now() < sinceMs + enteredWaitMs;
+    const awaitsEntered = clock.now() < sinceMs + registeredLeaderWaitMs;
     try {
       await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
     } catch (error) {
       // Report a failed disk, so that the others do not wait for this node. After a restart they continue as if it were
       // offline, which needs two of them.
-      if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();
+      if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#markDiskFailed();
       throw error;
     }
   }
@@ -460,7 +460,7 @@ export class StreamReplica {
     this.#vacantSinceMs = this.#successor = undefined;
   }
 
-  #giveUp(): void {
+  #markDiskFailed(): void {
     this.#hasDiskFailed = true;
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
   }
@@ -487,7 +487,7 @@ export class StreamReplica {
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#held.reopenIntact();
     const isDoubtful =
-      entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
+      entered?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
     await held.save({ terms, mended: this.#parts.store.damageId });
@@ -505,8 +505,8 @@ export class StreamReplica {
     if (this.#leader === undefined) return;
     this.#hasDiskFailed = this.#leader.mustHandOver;
     if (this.#hasDiskFailed) {
-      const text = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
-      this.#parts.logger.error(text, { stream: this.row.stream });
+      const message = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
+      this.#parts.logger.error(message, { stream: this.row.stream });
     }
     this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its leader`));
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
@@ -540,12 +540,12 @@ export class StreamReplica {
     this.#entry.clearWarning();
     this.#held.wasLeader = false;
     const { history } = this.#held;
-    const fork = findFork(recallTerms(this.#candidate, status), status);
+    const fork = findFork(restoreLostTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
     invariant(this.#leader === undefined, 'that a leader never cuts its log');
     const handover = { home: leader, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
-    if (await giveUpTail(this.#held, handover, this.#parts)) return status;
+    if (await discardTail(this.#held, handover, this.#parts)) return status;
     await this.#delete();
     return undefined;
   }
@@ -577,7 +577,7 @@ export class StreamReplica {
   }
 
   #refusal(): ClusterError {
-    const text = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this leader`;
-    return new ClusterError('unavailable', text);
+    const message = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this leader`;
+    return new ClusterError('unavailable', message);
   }
 }

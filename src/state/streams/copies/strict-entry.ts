@@ -4,7 +4,7 @@ import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { strictStreamsPath } from '../api/strict-replicas.js';
 import { replicasOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
-import type { CopyParts } from './copy-context.js';
+import type { ReplicationParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
 import type { OtherReplicas } from './other-replicas.js';
@@ -47,7 +47,7 @@ export interface FoundEntry {
  * How long a new leader uses the entry that it has written without reading it again. In a new registry, another entry
  * could have the same revision.
  */
-const enteredMs = 1000;
+const entryCacheMs = 1000;
 
 /** A replica with the name of its node. */
 interface NamedReplica {
@@ -102,16 +102,16 @@ export interface Admission {
  * operator can end the wait by declaring nodes lost, which makes the new term doubtful.
  */
 export class StrictEntry {
-  readonly #parts: CopyParts;
+  readonly #parts: ReplicationParts;
   readonly #stream: string;
   readonly #path: string;
-  #clearConcern: (() => void) | undefined;
+  #clearWarning: (() => void) | undefined;
   /** The ids of the other replicas at the time when the warning was raised. */
   #reportedIds = '';
   /** The entry that `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
-  #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
+  #registered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
 
-  constructor(stream: string, parts: CopyParts) {
+  constructor(stream: string, parts: ReplicationParts) {
     this.#parts = parts;
     this.#stream = stream;
     this.#path = pathOf(stream);
@@ -119,7 +119,7 @@ export class StrictEntry {
 
   /** True from a `takeOver` until the next `list`. */
   get hasEntered(): boolean {
-    return this.#entered !== undefined;
+    return this.#registered !== undefined;
   }
 
   /**
@@ -142,11 +142,11 @@ export class StrictEntry {
     const base = entry === undefined ? last : (entry.base ?? 0);
     const isLargeCluster = this.#findLargeCluster(found);
     const own: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
-    const untilMs = clock.now() + enteredMs;
+    const untilMs = clock.now() + entryCacheMs;
     const written = await this.#write(own, revision);
-    this.#entered = { entry: own, revision: written, untilMs };
+    this.#registered = { entry: own, revision: written, untilMs };
     this.clearWarning();
-    const isDoubtful = this.#reportDoubts(lost, entry, succession);
+    const isDoubtful = this.#reportPossibleLoss(lost, entry, succession);
     return { number: Math.max(base + written, last + 1), isDoubtful };
   }
 
@@ -189,7 +189,7 @@ export class StrictEntry {
    * Clears the warning about the missing leader. Called when the stream has a leader again, or has ended on this node.
    */
   clearWarning(): void {
-    this.#clearConcern?.();
+    this.#clearWarning?.();
   }
 
   /**
@@ -218,8 +218,8 @@ export class StrictEntry {
 
   /** Replaces the list of in-sync replicas. Returns false if another node has taken over. */
   async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
-    const entered = this.#entered;
-    this.#entered = undefined;
+    const entered = this.#registered;
+    this.#registered = undefined;
     const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
     const { entry, revision } = isFresh ? entered : await this.#read();
     if (entry?.term !== term) return false;
@@ -268,14 +268,14 @@ export class StrictEntry {
   }
 
   #yields(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
-    return mustYield(row, entry, succession) || this.#isBeginning(row, entry, succession);
+    return mustYield(row, entry, succession) || this.#isLeaderStarting(row, entry, succession);
   }
 
   /**
    * True while another replica that has registered itself as the leader still has time to start. Busy nodes would
    * otherwise depose each other repeatedly.
    */
-  #isBeginning({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
+  #isLeaderStarting({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
     if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // The new leader does not respond while it opens its log.
     if (!others.responded.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
@@ -288,15 +288,16 @@ export class StrictEntry {
    */
   async #checkRecords(row: HeldRow, entry: Entry | undefined, succession?: Succession): Promise<readonly string[]> {
     if (entry === undefined && row.terms.length === 0) return [];
-    if (succession === undefined) return this.#checkUnasked(row, entry);
+    if (succession === undefined) return this.#checkWithoutElection(row, entry);
     const { others } = succession;
     if (entry === undefined && !others.hasAllResponses) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
-    const awaited = entry === undefined ? this.#findAway(others) : this.#findAwaited(row, entry, succession);
+    const awaited =
+      entry === undefined ? this.#findAwaitedWithoutEntry(others) : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);
-    if (lost.length > 0 && lost.length === awaited.length && !hasBetter(row, entry, others)) return lost;
+    if (lost.length > 0 && lost.length === awaited.length && !hasHigherRanked(row, entry, others)) return lost;
     const absent = awaited.filter((node) => !lost.includes(node));
     throw this.#reportWaiting(row, absent, others);
   }
@@ -309,17 +310,20 @@ export class StrictEntry {
    * name exactly as many nodes as are online. Fewer seeds say nothing about who is offline. A live member that has not
    * reported its records is awaited too, because the local terms may be too old to name it.
    */
-  #findAway({ hasPartner, ids, missing, working, accountedFor }: OtherReplicas): readonly string[] {
+  #findAwaitedWithoutEntry({ hasPartner, ids, missing, working, accountedFor }: OtherReplicas): readonly string[] {
     const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
-    const unheard = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter(
+    const unaccounted = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter(
       (one) => !accountedFor.includes(one),
     );
     const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
-    return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unheard])];
+    return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unaccounted])];
   }
 
   /** Like `#checkRecords`, without an election: for a node that already is the leader or defines the stream. */
-  async #checkUnasked({ holder: replica, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
+  async #checkWithoutElection(
+    { holder: replica, terms }: HeldRow,
+    entry: Entry | undefined,
+  ): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
     if (entry.holders.includes(replica)) return [];
     if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes ?? {});
@@ -373,25 +377,25 @@ export class StrictEntry {
       this.clearWarning();
       return this.#refusal('another node has more of them');
     }
-    const away = awaited.filter((node) => !storingMembers().includes(node));
-    const nodes = (away.length > 0 ? away : awaited).join(' and ');
+    const offline = awaited.filter((node) => !storingMembers().includes(node));
+    const nodes = (offline.length > 0 ? offline : awaited).join(' and ');
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
-    const isShown = (node: string): boolean => away.includes(node) || others.working.includes(node);
+    const isShown = (node: string): boolean => offline.includes(node) || others.working.includes(node);
     const isBest = awaited.every(isShown) && others.ahead.length === 0;
     const alone = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     const advice =
-      away.length === 0
+      offline.length === 0
         ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data directory. If its records are gone for good, stop it and ask again.`
         : `Start ${nodes} with the old data directory. Declare a node lost only if its directory is gone, and the best replica that is left continues: ` +
-          `scalebus lose ${away.join('; scalebus lose ')}.`;
+          `scalebus lose ${offline.join('; scalebus lose ')}.`;
     const remedy = isBest ? advice + alone : advice;
     this.#reportedIds = others.ids.join();
-    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
+    this.#clearWarning = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
     return new ClusterError('unavailable', `${message} ${remedy}`);
   }
 
-  #reportGivenUp(lost: readonly string[], succession: Succession | undefined): void {
+  #reportDiscarded(lost: readonly string[], succession: Succession | undefined): void {
     const next = succession?.history.next ?? 1;
     const { concerns, self, logger } = this.#parts;
     logger.error('a strict stream continues without nodes that are declared lost', {
@@ -408,9 +412,9 @@ export class StrictEntry {
   }
 
   /** Raises a warning and returns true if an offline node may have more confirmed records. */
-  #reportDoubts(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
+  #reportPossibleLoss(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
     if (lost.length > 0) {
-      this.#reportGivenUp(lost, succession);
+      this.#reportDiscarded(lost, succession);
       return true;
     }
     if (entry !== undefined || succession === undefined) return false;
@@ -439,8 +443,8 @@ export class StrictEntry {
   }
 
   #refusal(reason: string, details?: { readonly home: string }): ClusterError {
-    const text = `strict stream ${this.#stream} needs a node with all its records: ${reason}`;
-    return new ClusterError('unavailable', text, details && { details });
+    const message = `strict stream ${this.#stream} needs a node with all its records: ${reason}`;
+    return new ClusterError('unavailable', message, details && { details });
   }
 
   #write(entry: Entry, ifRevision: number): Promise<number> {
@@ -449,14 +453,17 @@ export class StrictEntry {
 }
 
 /** True if the registry lists replicas for a stream, and all their nodes are declared lost. */
-export async function areReplicasLost(registry: CopyParts['registry'], stream: string): Promise<boolean> {
+export async function areReplicasLost(registry: ReplicationParts['registry'], stream: string): Promise<boolean> {
   const found = await registry.get(pathOf(stream));
   const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
   return isEntry(entry) && isAllLost(registry, entry);
 }
 
 /** Returns a node that the registry lists for a stream, and that is not declared lost. */
-export async function findListedNode(registry: CopyParts['registry'], stream: string): Promise<string | undefined> {
+export async function findListedNode(
+  registry: ReplicationParts['registry'],
+  stream: string,
+): Promise<string | undefined> {
   const found = await registry.get(pathOf(stream));
   const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
   if (!isEntry(entry)) return undefined;
@@ -465,12 +472,15 @@ export async function findListedNode(registry: CopyParts['registry'], stream: st
   return nodes.find((node) => !lost.includes(node));
 }
 
-async function isAllLost(registry: CopyParts['registry'], { holders: replicas, nodes }: Entry): Promise<boolean> {
+async function isAllLost(
+  registry: ReplicationParts['registry'],
+  { holders: replicas, nodes }: Entry,
+): Promise<boolean> {
   const names = replicas.flatMap((one) => nodes?.[one] ?? []);
   return (await findLost(registry, names)).length === replicas.length;
 }
 
-async function findLost(registry: CopyParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
+async function findLost(registry: ReplicationParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
   const marks = await Promise.all(nodes.map((node) => registry.get(lostNodePath(node))));
   return nodes.filter((_, index) => marks[index] !== undefined);
 }
@@ -485,8 +495,8 @@ function pathOf(stream: string): string {
  */
 function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
   const { stoppedRun } = succession;
-  const isWhole = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
-  return isWhole ? { ...succession, isProven: true } : succession;
+  const isIntact = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
+  return isIntact ? { ...succession, isProven: true } : succession;
 }
 
 /**
@@ -504,7 +514,7 @@ function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven
  * True if a higher-ranked replica can take over. An unlisted replica waits for a listed one, so a listed one must not
  * wait for it in turn.
  */
-function hasBetter(row: HeldRow, entry: Entry | undefined, { higherRanked }: OtherReplicas): boolean {
+function hasHigherRanked(row: HeldRow, entry: Entry | undefined, { higherRanked }: OtherReplicas): boolean {
   if (entry?.holders.includes(row.holder) !== true) return higherRanked.length > 0;
   return higherRanked.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
 }

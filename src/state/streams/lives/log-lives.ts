@@ -6,7 +6,7 @@ import type { StateStore } from '../../../io/storage/state-store.js';
 /**
  * A generation of a log: the records that were appended during one opening. It ends where the next generation begins.
  */
-export interface Life {
+export interface LogGeneration {
   /**
    * Random, so that two copies of one disk continue with different generations. Records of an earlier release have the
    * id of the log.
@@ -16,44 +16,44 @@ export interface Life {
 }
 
 /** The stored row with the generations (`lives`) of a stream. */
-interface StoredLives {
+interface StoredGenerations {
   readonly log: string;
-  readonly lives: readonly Life[];
+  readonly lives: readonly LogGeneration[];
 }
 
-type LivesState = Pick<StateStore, 'table' | 'stored'>;
+type GenerationsState = Pick<StateStore, 'table' | 'stored'>;
 
-interface LivesParts {
+interface GenerationsParts {
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
   readonly logger: Logger;
 }
 
 /** Key of the row with the generations. No consumer can have this name. */
-const livesKey = '$lives';
+const generationsKey = '$lives';
 /**
  * Maximum number of stored generations. The oldest retained one absorbs the records of those before it, so a collecting
  * stream that is further behind gets some of them twice.
  */
-const livesMax = 1000;
+const generationsMax = 1000;
 
 /**
  * The generations of a stream's log. A restored or copied disk reuses sequences for new records, so streams that
  * collect this one identify a record by its generation and its sequence. The current generation is stored only with its
  * first record, so that a stream can open on a full disk.
  */
-export class LogLives {
+export class LogGenerations {
   readonly #stream: string;
   readonly #log: Log;
-  readonly #state: LivesState;
-  readonly #parts: LivesParts;
+  readonly #state: GenerationsState;
+  readonly #parts: GenerationsParts;
   /** The first sequence of this opening. */
   readonly first: number;
   #id: string | undefined;
   #stage: 'new' | 'written' | 'stored' = 'new';
 
   /** Create it before anything is appended to the log. */
-  constructor(stream: string, log: Log, state: LivesState, parts: LivesParts) {
+  constructor(stream: string, log: Log, state: GenerationsState, parts: GenerationsParts) {
     this.#stream = stream;
     this.#log = log;
     this.#state = state;
@@ -76,8 +76,8 @@ export class LogLives {
    */
   begin(): void {
     if (this.#stage !== 'new') return;
-    const stored: StoredLives = { log: this.#log.id, lives: this.list() };
-    this.#state.table(this.#table).put(livesKey, textToBytes(JSON.stringify(stored)));
+    const stored: StoredGenerations = { log: this.#log.id, lives: this.list() };
+    this.#state.table(this.#table).put(generationsKey, textToBytes(JSON.stringify(stored)));
     this.#stage = 'written';
   }
 
@@ -95,9 +95,9 @@ export class LogLives {
    * All generations, oldest first, ending with the current one. Earlier ones that start at or after `first` are
    * omitted: they had no records, or the log has lost them.
    */
-  list(): readonly Life[] {
+  list(): readonly LogGeneration[] {
     const earlier = this.#read().filter(({ first }) => first < this.first);
-    return [...earlier, { id: this.id, first: this.first }].slice(-livesMax);
+    return [...earlier, { id: this.id, first: this.first }].slice(-generationsMax);
   }
 
   get #table(): string {
@@ -112,34 +112,34 @@ export class LogLives {
     if (!this.isPending) return;
     this.#stage = 'stored';
     const table = this.#state.table(this.#table);
-    const bytes = table.get(livesKey);
+    const bytes = table.get(generationsKey);
     try {
-      if (bytes !== undefined) table.put(livesKey, Uint8Array.from(bytes));
+      if (bytes !== undefined) table.put(generationsKey, Uint8Array.from(bytes));
     } catch (error) {
       this.#parts.logger.debug('the lives of a stream are stored only once', { stream: this.#stream, error });
     }
   }
 
-  #read(): readonly Life[] {
-    const bytes = this.#state.table(this.#table).get(livesKey);
+  #read(): readonly LogGeneration[] {
+    const bytes = this.#state.table(this.#table).get(generationsKey);
     const stored: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
-    return isStoredLives(stored) && stored.log === this.#log.id ? stored.lives : oneLife(this.#log.id);
+    return isStoredGenerations(stored) && stored.log === this.#log.id ? stored.lives : singleGeneration(this.#log.id);
   }
 }
 
 /** The generations of a log that stores none, such as one of an earlier release. */
-export function oneLife(log: string): readonly Life[] {
+export function singleGeneration(log: string): readonly LogGeneration[] {
   return [{ id: log, first: 1 }];
 }
 
 /** The first sequence at which two disks of one log may have different records. */
-export function findLifeFork(left: readonly Life[], right: readonly Life[]): number {
+export function findGenerationFork(left: readonly LogGeneration[], right: readonly LogGeneration[]): number {
   const ends = new Map(right.map(({ id }, index) => [id, right[index + 1]?.first ?? Infinity]));
   return left.reduce((fork, { id }, index) => {
     return Math.max(fork, Math.min(ends.get(id) ?? 1, left[index + 1]?.first ?? Infinity));
   }, 1);
 }
 
-function isStoredLives(value: unknown): value is StoredLives {
+function isStoredGenerations(value: unknown): value is StoredGenerations {
   return typeof value === 'object' && value !== null && 'log' in value && 'lives' in value;
 }

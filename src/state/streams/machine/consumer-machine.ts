@@ -1,7 +1,7 @@
 import { assert } from '../../../base/assert.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
-import { RestHeap } from './rest-heap.js';
+import { RetryHeap } from './rest-heap.js';
 import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
 
 /** Limits and times of a consumer. */
@@ -77,10 +77,10 @@ export class ConsumerMachine {
   readonly #work = new WorkList();
   readonly #bySequence = new Map<number, WorkItem>();
   readonly #flights = new FlightList();
-  readonly #rests = new RestHeap();
+  readonly #rests = new RetryHeap();
   #queue: BoundedQueue<WorkItem>;
   /** Events to redeliver. They take priority over new ones in `#queue`. */
-  #again: BoundedQueue<WorkItem>;
+  #redeliveries: BoundedQueue<WorkItem>;
   /**
    * The next event, while no member is eligible for it. No other event overtakes it, so that a member eventually
    * becomes idle.
@@ -89,7 +89,7 @@ export class ConsumerMachine {
   /** Members that have an isolated event. */
   readonly #isolated = new Set<number>();
   /** Members that support exclusive turns; see `expectTurns`. */
-  readonly #localMembers = new Set<number>();
+  readonly #turnMembers = new Set<number>();
   /** Stored notes of events that have not been offered again since the opening. */
   readonly #unoffered: Map<number, WorkNote>;
   readonly #openedAtMs: number;
@@ -116,7 +116,7 @@ export class ConsumerMachine {
     this.#storedFirstLeft = rules.inFlightMax * openFactor;
     this.#position = position;
     this.#queue = new BoundedQueue(rules.inFlightMax * openFactor);
-    this.#again = new BoundedQueue(rules.inFlightMax * openFactor);
+    this.#redeliveries = new BoundedQueue(rules.inFlightMax * openFactor);
   }
 
   /** The lowest unfinished sequence. All events before it are finished. */
@@ -157,7 +157,7 @@ export class ConsumerMachine {
     this.#rules = rules;
     const max = Math.max(this.#queue.max, rules.inFlightMax * openFactor);
     this.#queue = copyQueue(this.#queue, max);
-    this.#again = copyQueue(this.#again, max);
+    this.#redeliveries = copyQueue(this.#redeliveries, max);
   }
 
   /** The state from which the consumer would resume if its leader stopped now. */
@@ -212,7 +212,7 @@ export class ConsumerMachine {
     if (before !== undefined) {
       before.follower = item;
       item.state = 'behind';
-    } else if (restMs > 0) this.#rest(item, this.#openedAtMs + restMs);
+    } else if (restMs > 0) this.#delay(item, this.#openedAtMs + restMs);
     else enqueue(this.#queue, item);
   }
 
@@ -231,7 +231,7 @@ export class ConsumerMachine {
 
   /** Registers that this member calls `beginTurn` before its handler gets the last attempt of an isolated event. */
   expectTurns(member: number): void {
-    this.#localMembers.add(member);
+    this.#turnMembers.add(member);
   }
 
   /** True from the delivery of an isolated event's last attempt until `beginTurn`. */
@@ -257,8 +257,8 @@ export class ConsumerMachine {
   leave(now: number, member: number, out: ConsumerEffects): void {
     this.#ready = this.#ready.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
-    const takesTurns = this.#localMembers.delete(member);
-    const wasAlone = takesTurns ? this.#isolated.has(member) : items.length === 1;
+    const takesTurns = this.#turnMembers.delete(member);
+    const wasIsolated = takesTurns ? this.#isolated.has(member) : items.length === 1;
     for (const item of items) {
       if (item.needsTurn) {
         this.giveBack(item.sequence, member);
@@ -266,8 +266,8 @@ export class ConsumerMachine {
       }
       item.crashes += 1;
       this.#mayHaveNotes = true;
-      if (!wasAlone) item.attempt = Math.min(item.attempt, this.#rules.attemptsMax - 1);
-      this.#repeat(now, item, { delayMs: 0, reason: 'its consumer left' }, out);
+      if (!wasIsolated) item.attempt = Math.min(item.attempt, this.#rules.attemptsMax - 1);
+      this.#redeliver(now, item, { delayMs: 0, reason: 'its consumer left' }, out);
     }
     this.#credits.delete(member);
   }
@@ -283,7 +283,7 @@ export class ConsumerMachine {
       if (item === undefined) break;
       if (item.attempt >= this.#rules.attemptsMax) {
         // A restart interrupted the write of this event to the dead-letter stream.
-        this.#bury(item, 'it failed too often', out);
+        this.#deadLetter(item, 'it failed too often', out);
         continue;
       }
       const member = this.#takeMember(item);
@@ -299,7 +299,7 @@ export class ConsumerMachine {
       item.member = member;
       item.attempt += 1;
       const isLast = item.attempt >= this.#rules.attemptsMax;
-      item.needsTurn = isLast && this.#isolated.has(member) && this.#localMembers.has(member);
+      item.needsTurn = isLast && this.#isolated.has(member) && this.#turnMembers.has(member);
       item.dueMs = now + this.#rules.ackWaitMs;
       this.#count(item);
       this.#flights.append(item);
@@ -329,7 +329,7 @@ export class ConsumerMachine {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
     item.crashes = 0;
-    this.#repeat(now, item, { delayMs, reason: 'its handler failed' }, out);
+    this.#redeliver(now, item, { delayMs, reason: 'its handler failed' }, out);
   }
 
   /**
@@ -349,7 +349,7 @@ export class ConsumerMachine {
   /** Sends an event to the dead-letter stream without further attempts. */
   never(sequence: number, reason: string, out: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
-    if (item !== undefined && item.state !== 'burying') this.#bury(item, reason, out);
+    if (item !== undefined && item.state !== 'burying') this.#deadLetter(item, reason, out);
   }
 
   /** Restarts the `ackWaitMs` deadline of an event. */
@@ -366,7 +366,7 @@ export class ConsumerMachine {
     for (let item = this.#flights.first; item !== undefined && item.dueMs <= now; item = this.#flights.first) {
       // The member has survived the isolated event. It may be a program that acknowledges only full batches.
       if (this.#isolated.has(item.member)) item.crashes = 0;
-      this.#repeat(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
+      this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }
     for (let item = this.#rests.take(now); item !== undefined; item = this.#rests.take(now)) this.#queueAgain(item);
   }
@@ -407,12 +407,12 @@ export class ConsumerMachine {
 
   /** Removes the next member that is eligible for this event from `#ready`, and returns it. */
   #takeMember({ crashes, attempt }: WorkItem): number | undefined {
-    const isAlone = crashes > 1 || (crashes === 1 && attempt + 1 >= this.#rules.attemptsMax);
-    if (!isAlone && this.#isolated.size === 0) return this.#ready.shift();
-    const busy = isAlone ? this.#listBusy() : this.#isolated;
+    const needsIsolation = crashes > 1 || (crashes === 1 && attempt + 1 >= this.#rules.attemptsMax);
+    if (!needsIsolation && this.#isolated.size === 0) return this.#ready.shift();
+    const busy = needsIsolation ? this.#listBusy() : this.#isolated;
     const index = this.#ready.findIndex((one) => !busy.has(one));
     const [member] = index < 0 ? [] : this.#ready.splice(index, 1);
-    if (isAlone && member !== undefined) this.#isolated.add(member);
+    if (needsIsolation && member !== undefined) this.#isolated.add(member);
     return member;
   }
 
@@ -430,31 +430,31 @@ export class ConsumerMachine {
 
   #takeQueued(): WorkItem | undefined {
     for (;;) {
-      const item = this.#blocked ?? this.#again.shift() ?? this.#queue.shift();
+      const item = this.#blocked ?? this.#redeliveries.shift() ?? this.#queue.shift();
       this.#blocked = undefined;
       // Skip events that were acknowledged while they were queued.
       if (item === undefined || item.state === 'queued') return item;
     }
   }
 
-  #repeat(
+  #redeliver(
     now: number,
     item: WorkItem,
     why: { readonly delayMs: number | undefined; readonly reason: string },
     out: ConsumerEffects,
   ): void {
     if (item.attempt >= this.#rules.attemptsMax) {
-      this.#bury(item, why.reason, out);
+      this.#deadLetter(item, why.reason, out);
       return;
     }
     this.#endFlight(item);
     const { retryMs: backoffMs, retryMaxMs: backoffMaxMs } = this.#rules;
     const delayMs = why.delayMs ?? retryDelayMs({ backoffMs, backoffMaxMs }, item.attempt - 1);
     if (delayMs === 0) this.#queueAgain(item);
-    else this.#rest(item, now + delayMs);
+    else this.#delay(item, now + delayMs);
   }
 
-  #rest(item: WorkItem, dueMs: number): void {
+  #delay(item: WorkItem, dueMs: number): void {
     item.state = 'resting';
     item.dueMs = dueMs;
     this.#mayHaveNotes = true;
@@ -463,10 +463,10 @@ export class ConsumerMachine {
 
   #queueAgain(item: WorkItem): void {
     item.state = 'queued';
-    enqueue(this.#again, item);
+    enqueue(this.#redeliveries, item);
   }
 
-  #bury(item: WorkItem, reason: string, out: ConsumerEffects): void {
+  #deadLetter(item: WorkItem, reason: string, out: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
     item.state = 'burying';
     this.deadLettered += 1;

@@ -37,14 +37,14 @@ export function findPartitionMove(
 /** A breadth-first search for an augmenting path, from a node that leads many partitions to one that leads two fewer. Its last step is made first. */
 function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonly string[]): PartitionMove | undefined {
   const counts = countByNode(nodes, (node) => partitions.filter(({ leader }) => leader === node).length);
-  for (const [start, most] of counts) {
+  for (const [start, sourceCount] of counts) {
     const reached = new Set([start]);
     for (const node of reached) {
       const steps = partitions.flatMap(({ leader, electable }, index) => {
         return leader === node ? electable.flatMap((to) => (counts.has(to) ? { index, to } : [])) : [];
       });
       const [best] = steps.toSorted((one, other) => (counts.get(one.to) ?? 0) - (counts.get(other.to) ?? 0));
-      if (best !== undefined && (counts.get(best.to) ?? 0) <= most - 2) return best;
+      if (best !== undefined && (counts.get(best.to) ?? 0) <= sourceCount - 2) return best;
       for (const { to } of steps) reached.add(to);
     }
   }
@@ -62,8 +62,8 @@ function findFollowerMove(
 ): PartitionMove | undefined {
   const replicas = partitions.map(({ leader, followers }) => [leader, ...followers]);
   const counts = [...countByNode(nodes, (node) => replicas.filter((names) => names.includes(node)).length)];
-  for (const [from, most] of counts) {
-    for (const [to] of counts.filter(([, count]) => count <= most - 2).toReversed()) {
+  for (const [from, sourceCount] of counts) {
+    for (const [to] of counts.filter(([, count]) => count <= sourceCount - 2).toReversed()) {
       const index = replicas.findIndex((before) => {
         if (before.indexOf(from) < 1 || before.includes(to)) return false;
         const after = before.with(before.indexOf(from), to);

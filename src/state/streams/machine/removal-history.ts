@@ -30,7 +30,7 @@ export function termsToHistory(terms: readonly Term[], remover: string): string 
   const isReplica = terms.slice(-1).flatMap(replicasOfTerm).includes(remover);
   const noted = terms
     .slice(-termsMax)
-    .map(({ id, number, first, home: leader }): NotedTerm => [cut(id), number, first, leader]);
+    .map(({ id, number, first, home: leader }): NotedTerm => [shortenId(id), number, first, leader]);
   return JSON.stringify([isReplica ? 1 : 0, ...noted] satisfies NotedHistory);
 }
 
@@ -46,7 +46,7 @@ export function hasUnseenRecords(
   const seen = readHistory(history);
   const [oldest] = seen?.terms ?? [];
   if (seen === undefined || oldest === undefined) return undefined;
-  const own = { terms: terms.map((term) => Object.assign({}, term, { id: cut(term.id) })), next };
+  const own = { terms: terms.map((term) => Object.assign({}, term, { id: shortenId(term.id) })), next };
   const last = findTerm(terms, next - 1);
   const fork = findFork(own, seen);
   if (last === undefined || fork >= next) return false;
@@ -66,7 +66,7 @@ export function toNextId(id: string): string {
     .padStart(32, '0');
 }
 
-function cut(id: string): string {
+function shortenId(id: string): string {
   return id.slice(0, idLength);
 }
 

@@ -5,7 +5,7 @@ import type { WorkItem } from './work-list.js';
  * Events that wait for their redelivery, earliest first. An event that has left the state `resting` meanwhile is
  * skipped.
  */
-export class RestHeap {
+export class RetryHeap {
   readonly #queue = new TimerQueue<WorkItem>();
 
   add(item: WorkItem): void {

@@ -30,13 +30,13 @@ export interface TermHistory {
 }
 
 /** The followers of a term: the nodes besides the leader that had each of its records before the receipt. */
-export function copiesOfTerm(term: Term | undefined): readonly string[] {
+export function followersOfTerm(term: Term | undefined): readonly string[] {
   return term?.copy === undefined ? [] : [term.copy, ...(term.others ?? [])];
 }
 
 /** The leader and the followers of a term. */
 export function replicasOfTerm(term: Term): readonly string[] {
-  return [term.home, ...copiesOfTerm(term)];
+  return [term.home, ...followersOfTerm(term)];
 }
 
 /** The terms that a node has reached. */
@@ -54,7 +54,7 @@ export function findFork(left: TermHistory, right: TermHistory): number {
  * Restores terms that a node has lost through corruption, by appending the leader's next terms in which the node took
  * part. It stored those terms before their records, so if it has such records, only the terms were lost.
  */
-export function recallTerms(own: Candidate, leader: TermHistory): TermHistory {
+export function restoreLostTerms(own: Candidate, leader: TermHistory): TermHistory {
   const index = leader.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
   if (own.isDamaged !== true || index === -1) return own;
   const later = leader.terms.slice(index + 1);
@@ -86,7 +86,7 @@ export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean 
   const last = reachedTerms(own).at(-1);
   const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
   if (leader.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
-  if (last === undefined || !copiesOfTerm(last).includes(own.node)) return false;
+  if (last === undefined || !followersOfTerm(last).includes(own.node)) return false;
   // The other replica of a term may take over before it has learned of that term.
   if (!leader.terms.some(({ id }) => id === last.id)) {
     return last.others === undefined || leader.terms.find(isNew)?.home === last.home;
@@ -128,12 +128,17 @@ export interface Candidate extends TermHistory {
  * True if `left` ranks above `right` in the leader election. The first difference decides: the newer term, more
  * records, no corruption, the `successor` that the last leader has named, the last leader, the smaller name.
  */
-export function isBetterLeader(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
+export function isBetterLeader(
+  left: Candidate,
+  right: Candidate,
+  ranksCorruption: boolean,
+  successor?: string,
+): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
   const lead =
     (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
     left.next - right.next ||
-    (knowsDamage ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
+    (ranksCorruption ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
     Number(left.node === successor) - Number(right.node === successor) ||
     Number(ofLeft?.home === left.node) - Number(ofRight?.home === right.node);
   return lead === 0 ? left.node < right.node : lead > 0;

@@ -95,11 +95,11 @@ export class ClosedStreams {
   }
 
   /**
-   * Settles like the attempt `first`. If that fails, the failure is reported, and `again` is retried until it resolves.
+   * Settles like the attempt `first`. If that fails, the failure is reported, and `retry` is retried until it resolves.
    */
-  async finish(name: string, goal: Goal, first: Promise<unknown>, again: () => Promise<unknown>): Promise<void> {
+  async finish(name: string, goal: Goal, first: Promise<unknown>, retry: () => Promise<unknown>): Promise<void> {
     await storedOrUnknown(first).catch((error: unknown) => {
-      this.#retry(name, goal, error, again);
+      this.#retry(name, goal, error, retry);
       throw error;
     });
   }
@@ -111,8 +111,8 @@ export class ClosedStreams {
   /** Throws while a new stream of this name would begin with the records of a removed one. */
   checkDeleted(name: string): void {
     if (!this.isDeleting(name)) return;
-    const text = `the removal of the earlier stream ${name} is not finished: check the disk, and try again`;
-    throw new ClusterError('disk-failed', text, { ran: false });
+    const message = `the removal of the earlier stream ${name} is not finished: check the disk, and try again`;
+    throw new ClusterError('disk-failed', message, { ran: false });
   }
 
   async stop(): Promise<void> {
@@ -132,12 +132,12 @@ export class ClosedStreams {
       store.write(this.#listDeletions(name));
       await store.stored();
     };
-    const again = (): Promise<void> => deleteFiles().then(deleteRows);
+    const retry = (): Promise<void> => deleteFiles().then(deleteRows);
     // Store the tombstone before deleting the files, but ignore failures: a full disk has space only once the files are
     // gone.
     await Promise.allSettled([closing, store.stored()]);
-    await this.finish(name, 'deleted', deleteFiles(), again);
-    await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, again));
+    await this.finish(name, 'deleted', deleteFiles(), retry);
+    await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, retry));
   }
 
   #listDeletions(key: string): readonly StateChange[] {
@@ -157,7 +157,7 @@ export class ClosedStreams {
     return log.id === logId || log.bytes === 0;
   }
 
-  #retry(name: string, goal: Goal, error: unknown, again: () => Promise<unknown>): void {
+  #retry(name: string, goal: Goal, error: unknown, retry: () => Promise<unknown>): void {
     if (this.#isStopped) return;
     const { clock, concerns, logger } = this.#parts;
     const earlier = this.#waiting.get(name);
@@ -170,9 +170,9 @@ export class ClosedStreams {
       remedy: 'Check the disk and the limit of open files. The node retries by itself.',
     });
     const cancel = clock.setTimer(after(clock.now(), retryMs), () => {
-      again().then(
+      retry().then(
         () => this.#end(name),
-        (next: unknown) => this.#retry(name, goal, next, again),
+        (next: unknown) => this.#retry(name, goal, next, retry),
       );
     });
     this.#waiting.set(name, { goal, error, cancel, clear });
@@ -189,6 +189,6 @@ export class ClosedStreams {
 
 /** The error for a removal that has freed the space, but that a restart could still undo. */
 export function unstoredRemovalError(name: string, cause: unknown): ClusterError {
-  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free up more space. The node retries by itself`;
-  return new ClusterError(ClusterError.from(cause, 'disk-failed').code, text, { cause, ran: true });
+  const message = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free up more space. The node retries by itself`;
+  return new ClusterError(ClusterError.from(cause, 'disk-failed').code, message, { cause, ran: true });
 }

@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Sinks } from '../../sinks/api.js';
-import { PatientTable } from '../patient-table.js';
+import { RetryingTable } from '../patient-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
 /**
@@ -10,11 +10,11 @@ import type { LocalStreamsParts } from '../stream-context.js';
 export class ListedRemovals {
   readonly #sinks: Sinks | undefined;
   /** The id of each stream's log, by stream name. */
-  readonly #ids: PatientTable;
+  readonly #ids: RetryingTable;
 
   constructor({ store, clock, sinks }: Pick<LocalStreamsParts, 'store' | 'clock' | 'sinks'>) {
     this.#sinks = sinks;
-    this.#ids = new PatientTable(store.table('listed removals'), clock);
+    this.#ids = new RetryingTable(store.table('listed removals'), clock);
   }
 
   /**

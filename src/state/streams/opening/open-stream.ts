@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
-import { type BuryIn, HostedStream } from '../hosted-stream.js';
+import { type AppendDeadLetter, HostedStream } from '../hosted-stream.js';
 import { findLastTime } from '../record-time.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import type { StreamLeader } from '../stream-leader.js';
@@ -7,7 +7,7 @@ import type { StreamLeader } from '../stream-leader.js';
 export interface Opening {
   /** The start of the period that the stream has not recorded, if it is known; see `StoredStream.stoppedMs`. */
   readonly stoppedMs: number | undefined;
-  readonly bury: BuryIn;
+  readonly bury: AppendDeadLetter;
   readonly isStopped: () => boolean;
 }
 

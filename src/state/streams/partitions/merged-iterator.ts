@@ -28,7 +28,7 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #idle: AsyncIterator<Item>[];
   readonly #waiting: Waiting<Item>[] = [];
   /** Number of sources with a `next` or a release in progress. */
-  #askedCount = 0;
+  #pendingCount = 0;
   #failure: { readonly error: unknown } | undefined;
   #isClosed = false;
   #isPaused = false;
@@ -42,7 +42,7 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
 
   async next(): Promise<IteratorResult<Item, undefined>> {
     this.#isPaused = false;
-    for (const source of this.#idle.splice(0)) void this.#ask(source);
+    for (const source of this.#idle.splice(0)) void this.#pull(source);
     while (this.#mustWait) await new Promise<void>((resolve) => (this.#wake = resolve));
     const failure = this.#isClosed ? undefined : this.#failure;
     if (failure !== undefined) {
@@ -76,27 +76,27 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
    * event back.
    */
   async #giveBack({ source, release }: Waiting<Item>): Promise<void> {
-    this.#askedCount += 1;
+    this.#pendingCount += 1;
     await release?.(false);
-    this.#askedCount -= 1;
+    this.#pendingCount -= 1;
     if (this.#isPaused) this.#idle.push(source);
-    else await this.#ask(source);
+    else await this.#pull(source);
   }
 
   get #mustWait(): boolean {
-    if (this.#isClosed || this.#failure !== undefined || this.#askedCount === 0) return false;
+    if (this.#isClosed || this.#failure !== undefined || this.#pendingCount === 0) return false;
     return this.#waiting.length === 0 || this.#rules.rankOf !== undefined;
   }
 
-  async #ask(source: AsyncIterator<Item>): Promise<void> {
-    this.#askedCount += 1;
+  async #pull(source: AsyncIterator<Item>): Promise<void> {
+    this.#pendingCount += 1;
     try {
       const next = await source.next();
       if (next.done !== true) this.#add({ item: next.value, source, release: this.#rules.hold?.(next.value) });
     } catch (error) {
       this.#failure ??= { error };
     }
-    this.#askedCount -= 1;
+    this.#pendingCount -= 1;
     this.#wake?.();
   }
 

@@ -19,9 +19,9 @@ export function checkNoSequence(stream: string, from: unknown): void {
 
 /** Aggregates the `StreamInfo` of all partitions. */
 export function sumStreams(name: string, partitions: readonly StreamInfo[]): StreamInfo {
-  const away = partitions.find(({ available }) => !available);
+  const unavailable = partitions.find(({ available }) => !available);
   const { home = '', definition = {} } = partitions.find((one) => one.home !== '') ?? {};
-  if (away !== undefined) return { name, home: away.home, available: false, definition, partitions };
+  if (unavailable !== undefined) return { name, home: unavailable.home, available: false, definition, partitions };
   const all = partitions.flatMap(({ consumers = [] }) => consumers);
   const consumers = Array.from(new Set(all.map((one) => one.name)), (consumer) => {
     return sumConsumers(

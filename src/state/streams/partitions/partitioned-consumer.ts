@@ -39,7 +39,7 @@ export class PartitionedConsumer implements StreamConsumer {
     const { partitions } = this.#parts;
     const turns = Array.from({ length: concurrencyMax < partitions.length ? concurrencyMax : 0 }, createSerializer);
     let hasEnded = false;
-    const tellOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
+    const notifyOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
     const stops = partitions.map((consumer, partition) => {
       const inTurn = turns[partition % turns.length];
       const run = (event: HandledEvent): unknown => {
@@ -52,7 +52,7 @@ export class PartitionedConsumer implements StreamConsumer {
         });
       };
       const own = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
-      return consumer.handle(run, { ...options, concurrencyMax: own, onError: tellOnce });
+      return consumer.handle(run, { ...options, concurrencyMax: own, onError: notifyOnce });
     });
     return async () => void (await Promise.all(stops.map((stop) => stop())));
   }

@@ -46,15 +46,15 @@ function readPartition(
 ): AsyncIterator<StreamEvent> {
   // Deduplicate gaps, because the next leader reports those after the last event again.
   const gaps = new Map<string, number>();
-  const tellOnce = (gap: StreamGap): void => {
-    const text = JSON.stringify(gap);
-    if (!gaps.has(text)) onGap?.({ ...gap, partition });
-    gaps.set(text, gap.from);
+  const notifyOnce = (gap: StreamGap): void => {
+    const gapKey = JSON.stringify(gap);
+    if (!gaps.has(gapKey)) onGap?.({ ...gap, partition });
+    gaps.set(gapKey, gap.from);
   };
   const forgetGaps = ({ sequence }: StreamEvent): void => {
-    for (const [text, first] of gaps) if (first < sequence) gaps.delete(text);
+    for (const [gapKey, first] of gaps) if (first < sequence) gaps.delete(gapKey);
   };
-  const options = { ...rest, ...(onGap && { onGap: tellOnce }) };
+  const options = { ...rest, ...(onGap && { onGap: notifyOnce }) };
   return closableGenerator(async function* (closed) {
     let [start, last] = [from ?? 'start', after];
     for (let tries = 1; !closed.cancelled; tries += 1) {

@@ -6,8 +6,8 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import { listPartitions, type Partition, partitionName } from '../../../base/partition.js';
 import type { StreamDefinition } from '../api.js';
 import { isDiskError } from '../copies/disk-trouble.js';
-import { checkGroupName, checkPartitioned, checkSameKey } from '../definition.js';
-import { type KeptDefinition, partitionOf } from '../keeping.js';
+import { checkGroupName, checkPartitioned, checkSamePartitioning } from '../definition.js';
+import { type StoredDefinition, partitionOf } from '../keeping.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import type { PlacedPartition } from '../stream-directory.js';
@@ -24,8 +24,8 @@ export interface PartitionParts extends Pick<
 /** The node's operations on one ordinary stream. */
 export interface SingleStreams {
   /** Creates the stream, unless a node already has it. */
-  create(name: string, definition: KeptDefinition): Promise<void>;
-  change(name: string, definition: KeptDefinition): Promise<void>;
+  create(name: string, definition: StoredDefinition): Promise<void>;
+  change(name: string, definition: StoredDefinition): Promise<void>;
   remove(name: string): Promise<void>;
   forgetRemoved(name: string): Promise<void>;
   /** Rejects with `unavailable` if this node does not know a stream that another one may have. */
@@ -48,7 +48,7 @@ export class PartitionedStreams {
   readonly #parts: PartitionParts;
   readonly #single: SingleStreams;
   /** For each stream whose repair has failed, the function that clears its warning. */
-  readonly #concerns = new Map<string, () => void>();
+  readonly #warnings = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;
 
@@ -117,16 +117,16 @@ export class PartitionedStreams {
    * Returns the ordinary streams that make up a stream, each with its own definition. Throws `invalid-options` if
    * `given` has a different partitioning than the stream.
    */
-  split(name: string, given: StreamDefinition): readonly (readonly [string, KeptDefinition])[] {
+  split(name: string, given: StreamDefinition): readonly (readonly [string, StoredDefinition])[] {
     const known = this.find(name)[0]?.partition;
-    checkSameKey(name, known, given);
+    checkSamePartitioning(name, known, given);
     if (known === undefined) return [[name, given]];
     checkPartitioned(given, known.keyAfter);
     return Array.from({ length: known.count }, (_, index) => toPartition(given, { ...known, index }));
   }
 
   /** Creates the first partition of a new stream. `complete` creates the others. */
-  async begin(group: string, given: KeptDefinition, count: number): Promise<void> {
+  async begin(group: string, given: StoredDefinition, count: number): Promise<void> {
     checkGroupName(group);
     checkPartitioned(given, given.keyAfter);
     this.checkPossible(group);
@@ -203,15 +203,15 @@ export class PartitionedStreams {
 
   async #repairAll(): Promise<void> {
     const { local, concerns } = this.#parts;
-    for (const group of new Set([...this.#findGroups(local?.names() ?? []), ...this.#concerns.keys()])) {
+    for (const group of new Set([...this.#findGroups(local?.names() ?? []), ...this.#warnings.keys()])) {
       try {
         await this.#repair(group);
-        this.#concerns.get(group)?.();
-        this.#concerns.delete(group);
+        this.#warnings.get(group)?.();
+        this.#warnings.delete(group);
       } catch (error) {
         const message = `Not all of its partitions could be made or removed: ${errorText(error)}`;
         const remedy = 'Check the nodes that have its partitions. It is retried.';
-        this.#concerns.set(group, concerns.raise({ kind: 'stopped', subject: `stream ${group}`, message, remedy }));
+        this.#warnings.set(group, concerns.raise({ kind: 'stopped', subject: `stream ${group}`, message, remedy }));
       }
     }
     this.#cancelTimer = undefined;
@@ -248,9 +248,9 @@ function isMarked({ partition }: PlacedPartition): boolean {
 }
 
 function toPartition(
-  { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: KeptDefinition,
+  { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: StoredDefinition,
   partition: Partition,
-): readonly [string, KeptDefinition] {
+): readonly [string, StoredDefinition] {
   return [partitionName(partition.group, partition.index), { ...given, partition }];
 }
 

@@ -5,31 +5,31 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
  * Maximum stored bytes that a reader decodes in one step, unless a single record is larger. Decoded values can take 300
  * times their stored size.
  */
-export const pieceBytes = 32_768;
+export const sliceBytesMax = 32_768;
 
-/** Regroups batches, in order, into slices of at most `pieceBytes`, each of which a reader decodes in one step. */
-export function* batchesToPieces(batches: readonly LogBatch[]): Generator<readonly LogBatch[], undefined> {
-  let piece: LogBatch[] = [];
+/** Regroups batches, in order, into slices of at most `sliceBytesMax`, each of which a reader decodes in one step. */
+export function* batchesToSlices(batches: readonly LogBatch[]): Generator<readonly LogBatch[], undefined> {
+  let slice: LogBatch[] = [];
   let bytes = 0;
   for (const batch of batches) {
-    for (const part of batch.kind === 'gap' ? [batch] : cutBatch(batch, pieceBytes)) {
+    for (const part of batch.kind === 'gap' ? [batch] : cutBatch(batch, sliceBytesMax)) {
       const size = part.kind === 'gap' ? 0 : part.body.length;
-      if (bytes > 0 && bytes + size > pieceBytes) {
-        yield piece;
-        piece = [];
+      if (bytes > 0 && bytes + size > sliceBytesMax) {
+        yield slice;
+        slice = [];
         bytes = 0;
       }
-      piece.push(part);
+      slice.push(part);
       bytes += size;
     }
   }
-  if (piece.length > 0) yield piece;
+  if (slice.length > 0) yield slice;
   return undefined;
 }
 
 /** The stored bytes of the records in these batches. */
-export function countBytes(piece: readonly LogBatch[]): number {
-  return piece.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+export function countBytes(slice: readonly LogBatch[]): number {
+  return slice.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
 }
 
 /**
@@ -41,16 +41,16 @@ export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infini
 }
 
 /** Yields the slices, but splits each into single records if `isTight` is true when it is reached. */
-export function* toSmallerPieces(
-  pieces: Iterable<readonly LogBatch[]>,
+export function* toSmallerSlices(
+  slices: Iterable<readonly LogBatch[]>,
   capacity: { readonly isTight: boolean },
 ): Generator<readonly LogBatch[], undefined> {
-  for (const piece of pieces) {
+  for (const slice of slices) {
     if (!capacity.isTight) {
-      yield piece;
+      yield slice;
       continue;
     }
-    for (const batch of piece) {
+    for (const batch of slice) {
       for (const part of batch.kind === 'gap' ? [batch] : eachPart(batch, Infinity, 1)) yield [part];
     }
   }

@@ -35,13 +35,13 @@ export class EventReader {
   }
 
   /**
-   * Decodes the single large record of `piece` incrementally. The next `read` MUST get the same batches. It stops early
-   * once `isWanted` returns false, so that other readers do not wait.
+   * Decodes the single large record of `slice` incrementally. The next `read` MUST get the same batches. It stops early
+   * once `isNeeded` returns false, so that other readers do not wait.
    */
-  *prepare(piece: readonly LogBatch[], isWanted: () => boolean): Sliced<void> {
-    const batch = piece.find(({ kind }) => kind === 'records');
+  *prepare(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
+    const batch = slice.find(({ kind }) => kind === 'records');
     const work = batch === undefined ? undefined : this.#prepare(batch);
-    while (isWanted() && work?.next().done === false) yield;
+    while (isNeeded() && work?.next().done === false) yield;
   }
 
   *#prepare(batch: LogBatch): Sliced<void> {

@@ -3,11 +3,11 @@ import type { Log, RecordBatch } from '../../../io/storage/log.js';
 /** Maximum bytes of one read during a scan. */
 const scanBytes = 1024 * 1024;
 
-/** Calls `see` for each batch of records from `from` to the current end of the log. */
+/** Calls `visit` for each batch of records from `from` to the current end of the log. */
 export async function scanLog(
   log: Pick<Log, 'end' | 'read'>,
   from: number,
-  see: (batch: RecordBatch) => void,
+  visit: (batch: RecordBatch) => void,
 ): Promise<void> {
   const { end } = log;
   const reader = log.read(from);
@@ -15,7 +15,7 @@ export async function scanLog(
     while (reader.position < end) {
       const batches = await reader.next(scanBytes);
       if (batches.length === 0) return;
-      for (const batch of batches) if (batch.kind === 'records') see(batch);
+      for (const batch of batches) if (batch.kind === 'records') visit(batch);
     }
   } finally {
     reader.close();

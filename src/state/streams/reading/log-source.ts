@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Chunk } from '../machine/chunk.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
-import type { LogLives } from '../lives/log-lives.js';
+import type { LogGenerations } from '../lives/log-lives.js';
 import type { StartPoint } from './start-point.js';
 import type { ChunkSource, ReadRequest } from '../stream-host.js';
 import type { StreamCounts } from '../stream-counts.js';
@@ -40,7 +40,7 @@ export interface SourceParts {
    * The generations of the log, for readers that copy it. A record is returned only when its generation is stored, or
    * it could be read again under another one.
    */
-  readonly lives?: LogLives | undefined;
+  readonly lives?: LogGenerations | undefined;
   /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
   readonly endError?: () => Error | undefined;
 }
@@ -53,7 +53,7 @@ export class LogSource implements ChunkSource {
   #reader: LogReader | undefined;
   readonly #endAt: number;
   readonly #syncs: boolean;
-  readonly #lives: LogLives | undefined;
+  readonly #generations: LogGenerations | undefined;
   #isClosed = false;
   readonly #endError: SourceParts['endError'];
   readonly #counts: StreamCounts | undefined;
@@ -61,7 +61,7 @@ export class LogSource implements ChunkSource {
   /** Throws `invalid-topic`. */
   constructor(log: Log, request: ReadRequest, { newest, counts, endError, lives, syncs = false }: SourceParts = {}) {
     this.#syncs = syncs;
-    this.#lives = lives;
+    this.#generations = lives;
     this.#endError = endError;
     this.#counts = counts;
     this.#log = log;
@@ -82,7 +82,7 @@ export class LogSource implements ChunkSource {
       const isNew = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!isNew) continue;
       if (this.#syncs) await this.#log.stored('synced');
-      if (this.#lives?.isPending === true) await this.#lives.stored();
+      if (this.#generations?.isPending === true) await this.#generations.stored();
       return { batches: chosen, next: reader.position };
     }
   }

@@ -1,10 +1,10 @@
 import type { Log } from '../../../io/storage/log.js';
-import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
+import { type IndexOwner, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored } from '../stream-index.js';
 
 /** A summary of the records that a stream with `eventsPerTopic` retains. */
-export interface KeptRecords {
+export interface RetainedRecords {
   /** The oldest retained sequence. All records before it can be deleted. */
   readonly oldest: number;
   readonly count: number;
@@ -25,24 +25,24 @@ export class NewestPerTopic {
   readonly #log: Log;
   readonly #max: number;
   /** The sequences of each topic's retained records, oldest first. */
-  readonly #kept: IndexTable<number[]>;
+  readonly #retained: IndexTable<number[]>;
   /** The oldest retained sequence of any evicted topic. */
-  #oldestForgotten = Infinity;
+  #oldestEvicted = Infinity;
   /** Number of calls of `invalidate`. A change makes a running scan start again. */
-  #doubts = 0;
+  #invalidations = 0;
   /** False until the log has been scanned. Until then, all records count as retained. */
   #isComplete = false;
   #loading: Promise<void> | undefined;
 
-  constructor(log: Log, max: number, place: IndexPlace) {
+  constructor(log: Log, max: number, place: IndexOwner) {
     this.#log = log;
     this.#max = max;
-    this.#kept = new IndexTable(place, {
+    this.#retained = new IndexTable(place, {
       kind: 'topics',
-      weigh: (kept) => weighList(kept.length),
-      onEvicted: (_key, kept) => {
-        if ((kept.at(-1) ?? 0) < log.first) return false;
-        this.#oldestForgotten = Math.min(this.#oldestForgotten, kept[0] ?? 0);
+      weigh: (retained) => weighList(retained.length),
+      onEvicted: (_key, retained) => {
+        if ((retained.at(-1) ?? 0) < log.first) return false;
+        this.#oldestEvicted = Math.min(this.#oldestEvicted, retained[0] ?? 0);
         return true;
       },
     });
@@ -59,48 +59,48 @@ export class NewestPerTopic {
 
   /** Invalidates the index, because it includes records that the log failed to store. The log must be scanned again. */
   invalidate(): void {
-    this.#kept.clear();
-    this.#oldestForgotten = Infinity;
-    this.#doubts += 1;
+    this.#retained.clear();
+    this.#oldestEvicted = Infinity;
+    this.#invalidations += 1;
     this.#isComplete = false;
   }
 
   add({ topic, sequence }: IndexedRecord): void {
     const key = shortenKey(topic);
-    const kept = this.#kept.get(key);
-    if (kept === undefined) {
-      this.#kept.add(key, [sequence]);
+    const retained = this.#retained.get(key);
+    if (retained === undefined) {
+      this.#retained.add(key, [sequence]);
       return;
     }
-    const last = kept.at(-1) ?? 0;
+    const last = retained.at(-1) ?? 0;
     if (this.#max === 1) {
-      kept[0] = Math.max(last, sequence);
+      retained[0] = Math.max(last, sequence);
       return;
     }
     // Records that were appended while the log was read may be here already.
-    if (sequence <= last && kept.includes(sequence)) return;
-    kept.push(sequence);
-    if (sequence < last) kept.sort((left, right) => left - right);
-    if (kept.length > this.#max) kept.shift();
-    else this.#kept.count(weighList(kept.length) - weighList(kept.length - 1));
+    if (sequence <= last && retained.includes(sequence)) return;
+    retained.push(sequence);
+    if (sequence < last) retained.sort((left, right) => left - right);
+    if (retained.length > this.#max) retained.shift();
+    else this.#retained.count(weighList(retained.length) - weighList(retained.length - 1));
   }
 
   isRetained(topic: string, sequence: number): boolean {
-    const kept = this.#isComplete ? this.#kept.get(shortenKey(topic)) : undefined;
-    return kept === undefined || kept.length < this.#max || sequence >= (kept[0] ?? 0);
+    const retained = this.#isComplete ? this.#retained.get(shortenKey(topic)) : undefined;
+    return retained === undefined || retained.length < this.#max || sequence >= (retained[0] ?? 0);
   }
 
   /** Returns the index's share of the heap. */
   release(): void {
-    this.#kept.release();
+    this.#retained.release();
   }
 
-  summary(): KeptRecords {
-    let oldest = Math.min(this.#log.next, this.#oldestForgotten);
+  summary(): RetainedRecords {
+    let oldest = Math.min(this.#log.next, this.#oldestEvicted);
     let count = 0;
-    for (const kept of this.#kept.values()) {
-      oldest = Math.min(oldest, kept[0] ?? oldest);
-      count += kept.length;
+    for (const retained of this.#retained.values()) {
+      oldest = Math.min(oldest, retained[0] ?? oldest);
+      count += retained.length;
     }
     return { oldest, count };
   }
@@ -108,8 +108,8 @@ export class NewestPerTopic {
   async #load(): Promise<void> {
     let read: number | undefined;
     // Restart the scan if the index was invalidated meanwhile.
-    while (read !== this.#doubts) {
-      read = this.#doubts;
+    while (read !== this.#invalidations) {
+      read = this.#invalidations;
       await readStored(this.#log, () => this.#log.first, this);
     }
     this.#isComplete = true;

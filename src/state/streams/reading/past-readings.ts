@@ -1,10 +1,10 @@
 import type { StreamGap } from '../api.js';
-import { findLifeFork, type Life } from '../lives/log-lives.js';
+import { findGenerationFork, type LogGeneration } from '../lives/log-lives.js';
 import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
 
 /** The range of sequences that one reading has returned, and the log generations (`lives`) from which they came. */
 interface PastReading {
-  readonly lives: readonly Life[];
+  readonly lives: readonly LogGeneration[];
   readonly first: number;
   next: number;
 }
@@ -29,7 +29,7 @@ export class PastReadings {
     const earlier =
       this.#readings.findLast(({ next }) => next === first) ??
       this.#readings.findLast((one) => one.first < first && first < one.next);
-    const fork = earlier === undefined ? first : findLifeFork(earlier.lives, lives);
+    const fork = earlier === undefined ? first : findGenerationFork(earlier.lives, lives);
     if (fork < first) onGap({ from: fork, to: first, reason: 'merged' });
     const source = await host.read(request);
     const reading = { lives, first, next: first };

@@ -3,7 +3,7 @@ import { type Sliced, SliceQueue } from '../../../base/time/slices.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
 import type { LogBatch } from '../../../io/storage/log.js';
-import { countBytes, pieceBytes } from './cut-batches.js';
+import { countBytes, sliceBytesMax } from './cut-batches.js';
 import type { EventReader } from './event-reader.js';
 
 /**
@@ -46,9 +46,9 @@ export class ReadingCapacity {
     return this.#large.run(work);
   }
 
-  /** If `piece` is a large record, returns a promise that resolves when `EventReader.prepare` has decoded it. */
-  prepareLarge(reader: EventReader, piece: readonly LogBatch[], isWanted: () => boolean): Promise<void> | undefined {
-    return countBytes(piece) > turnBytes ? this.decodeLarge(reader.prepare(piece, isWanted)) : undefined;
+  /** If `slice` is a large record, returns a promise that resolves when `EventReader.prepare` has decoded it. */
+  prepareLarge(reader: EventReader, slice: readonly LogBatch[], isNeeded: () => boolean): Promise<void> | undefined {
+    return countBytes(slice) > turnBytes ? this.decodeLarge(reader.prepare(slice, isNeeded)) : undefined;
   }
 
   /**
@@ -56,6 +56,6 @@ export class ReadingCapacity {
    * decoded alone and nothing is decoded ahead of it.
    */
   replace(before: number, bytes: number): void {
-    this.#heldBytes += (bytes > pieceBytes ? 0 : bytes) - (before > pieceBytes ? 0 : before);
+    this.#heldBytes += (bytes > sliceBytesMax ? 0 : bytes) - (before > sliceBytesMax ? 0 : before);
   }
 }

@@ -4,7 +4,7 @@ import { closeOnUnsubscribe } from '../../../base/closable-items.js';
 import { errorText } from '../../../base/errors.js';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToPieces, countBytes, toSmallerPieces } from './cut-batches.js';
+import { batchesToSlices, countBytes, toSmallerSlices } from './cut-batches.js';
 import type { ReadingCapacity } from './reading-capacity.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
@@ -56,7 +56,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #reader: EventReader;
   readonly #stop = (): void => this.close();
   #events: StreamEvent[] = [];
-  #pieces: Iterator<readonly LogBatch[], undefined> | undefined;
+  #slices: Iterator<readonly LogBatch[], undefined> | undefined;
   /** The stored size of `#events`. */
   #heldBytes = 0;
   #at = 0;
@@ -96,7 +96,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#hold([], 0);
-    this.#pieces = undefined;
+    this.#slices = undefined;
     this.#parts.signal?.removeEventListener('abort', this.#stop);
     this.#source.close();
   }
@@ -115,22 +115,22 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   async #load(): Promise<boolean> {
     for (;;) {
       this.#hold([], 0);
-      const piece = this.#pieces?.next().value;
-      if (piece === undefined) {
+      const slice = this.#slices?.next().value;
+      if (slice === undefined) {
         if (await this.#loadChunk()) continue;
         return false;
       }
-      const bytes = countBytes(piece);
+      const bytes = countBytes(slice);
       const { capacity } = this.#parts;
       const isOpen = (): boolean => !this.#isClosed;
-      const turn = capacity?.prepareLarge(this.#reader, piece, isOpen) ?? capacity?.findTurn(bytes);
+      const turn = capacity?.prepareLarge(this.#reader, slice, isOpen) ?? capacity?.findTurn(bytes);
       if (turn !== undefined) await turn;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];
       const add = (event: StreamEvent): void => {
         if (this.#convert(event)) events.push(event);
       };
-      for (const batch of piece) this.#reader.read(batch, add, this.#parts.onGap);
+      for (const batch of slice) this.#reader.read(batch, add, this.#parts.onGap);
       this.#hold(events, bytes);
       if (events.length > 0) return true;
     }
@@ -163,8 +163,8 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     const chunk = this.#isClosed ? undefined : await this.#source.next();
     if (chunk === undefined || this.#isClosed) this.close();
     else {
-      const [pieces, { capacity }] = [batchesToPieces(chunk.batches), this.#parts];
-      this.#pieces = capacity === undefined ? pieces : toSmallerPieces(pieces, capacity);
+      const [slices, { capacity }] = [batchesToSlices(chunk.batches), this.#parts];
+      this.#slices = capacity === undefined ? slices : toSmallerSlices(slices, capacity);
     }
     return !this.#isClosed;
   }

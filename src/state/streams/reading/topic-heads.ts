@@ -1,6 +1,6 @@
 import type { Log } from '../../../io/storage/log.js';
 import { BloomFilter } from '../capacity/bloom-filter.js';
-import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
+import { type IndexOwner, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
 
@@ -19,18 +19,18 @@ export class TopicHeads implements StreamIndex {
   readonly #log: Log;
   readonly #sequences: IndexTable<number>;
   /** Bloom filter of the evicted topics, so that a new topic needs no look-up. */
-  #forgotten: BloomFilter | undefined;
-  #newestForgotten = 0;
+  #evicted: BloomFilter | undefined;
+  #newestEvicted = 0;
   /** The topics of waiting records, which the next look-up will search for. */
-  #wanted: Map<string, number> | undefined;
+  #requested: Map<string, number> | undefined;
   /** The results of the last look-up. They stay until the next one. */
   #found: Map<string, number> | undefined;
 
-  constructor(log: Log, place: IndexPlace) {
+  constructor(log: Log, place: IndexOwner) {
     this.#log = log;
     this.#sequences = new IndexTable(place, {
       kind: 'expect',
-      onEvicted: (key, sequence) => this.#noteForgotten(key, sequence),
+      onEvicted: (key, sequence) => this.#onEvicted(key, sequence),
     });
     this.ready = readStored(log, () => log.first, this);
   }
@@ -40,17 +40,17 @@ export class TopicHeads implements StreamIndex {
    * includes the topic.
    */
   requestLookUp(topic: string, expect: number): boolean {
-    if (this.#newestForgotten <= expect || this.#newestForgotten < this.#log.first) return false;
+    if (this.#newestEvicted <= expect || this.#newestEvicted < this.#log.first) return false;
     const key = shortenKey(topic);
-    if (this.#find(key) !== undefined || this.#forgotten?.mayHave(key) !== true) return false;
-    (this.#wanted ??= new Map()).set(key, 0);
+    if (this.#find(key) !== undefined || this.#evicted?.mayHave(key) !== true) return false;
+    (this.#requested ??= new Map()).set(key, 0);
     return true;
   }
 
   /** Scans the log once for all topics that `requestLookUp` has queued. `get` MUST wait for the scan. */
   lookUp(): Promise<void> {
-    this.#found = this.#wanted;
-    this.#wanted = undefined;
+    this.#found = this.#requested;
+    this.#requested = undefined;
     const add = ({ topic, sequence }: IndexedRecord): void => this.#noteFound(shortenKey(topic), sequence);
     return readStored(this.#log, () => this.#log.first, { add });
   }
@@ -66,7 +66,7 @@ export class TopicHeads implements StreamIndex {
     const known = this.#sequences.get(key);
     if (known !== undefined) return this.#sequences.replace(key, Math.max(known, sequence));
     // During the initial scan, a newer record of this topic may already have been appended and evicted.
-    if (sequence < this.#newestForgotten && this.#forgotten?.mayHave(key) === true) return;
+    if (sequence < this.#newestEvicted && this.#evicted?.mayHave(key) === true) return;
     this.#sequences.add(key, sequence);
   }
 
@@ -82,13 +82,13 @@ export class TopicHeads implements StreamIndex {
     if ((this.#found?.get(key) ?? sequence) < sequence) this.#found?.set(key, sequence);
   }
 
-  #noteForgotten(key: string, sequence: number): boolean {
+  #onEvicted(key: string, sequence: number): boolean {
     if (sequence < this.#log.first) return false;
-    if (this.#forgotten === undefined || this.#newestForgotten < this.#log.first) {
-      this.#forgotten = new BloomFilter(this.#sequences.bytes * filterShare);
+    if (this.#evicted === undefined || this.#newestEvicted < this.#log.first) {
+      this.#evicted = new BloomFilter(this.#sequences.bytes * filterShare);
     }
-    this.#forgotten.add(key);
-    this.#newestForgotten = Math.max(this.#newestForgotten, sequence);
+    this.#evicted.add(key);
+    this.#newestEvicted = Math.max(this.#newestEvicted, sequence);
     return true;
   }
 }

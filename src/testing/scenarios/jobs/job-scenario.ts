@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import { sleep } from '../../../base/time/waiting.js';
-import { repeat } from '../../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../../state/registry/client/waiting.js';
 import type { DefinedJob, JobRun } from '../../../features/jobs/api.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { RegistryBackend, RegistryContext } from '../../../state/registry/api/registry-backend.js';
@@ -143,7 +143,7 @@ class JobStory {
   }
 
   #repeat<T>(call: () => Promise<T>): Promise<T> {
-    return repeat(this.#simulator, new AbortController().signal, call);
+    return retryUntilAborted(this.#simulator, new AbortController().signal, call);
   }
 
   #pass(maxMs: number): Promise<void> {

@@ -1,7 +1,7 @@
 import { must } from '../../../base/assert.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { pickRandom, type Random } from '../../../base/random.js';
-import { repeat } from '../../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../../state/registry/client/waiting.js';
 import { soundDisk } from '../../sim-disk.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { RegistryLab } from './registry-lab.js';
@@ -96,7 +96,9 @@ class RegistryRun {
       this.#heal();
       return lab.leader !== undefined && lab.isSettled;
     });
-    await lab.settle(repeat(lab.simulator, new AbortController().signal, () => load.stop(must(reader, 'a client'))));
+    await lab.settle(
+      retryUntilAborted(lab.simulator, new AbortController().signal, () => load.stop(must(reader, 'a client'))),
+    );
     await lab.until(() => load.isWatched && lab.isSettled);
   }
 

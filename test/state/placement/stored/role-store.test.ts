@@ -7,7 +7,7 @@ import { RecordMemory } from '../../../../src/state/placement/machine/record-mem
 import { SlotContents } from '../../../../src/state/placement/machine/slot-contents.js';
 import type { SlotState } from '../../../../src/state/placement/machine/slot-state.js';
 import { RoleStore } from '../../../../src/state/placement/stored/role-store.js';
-import { togetherKeysMax } from '../../../../src/state/placement/stored/slot-tables.js';
+import { atomicKeysMax } from '../../../../src/state/placement/stored/slot-tables.js';
 import { StoredFormat } from '../../../../src/state/placement/stored/stored-format.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
@@ -31,7 +31,7 @@ describe('the store of a role', () => {
     } as unknown as StateStore;
     const store = new RoleStore({ name: 'r' } as PlacementRole, 1, { state, clock, logger: silentLogger });
     store.replaced({ index: 0, contents } as SlotState, old);
-    assert.equal(compared, togetherKeysMax + 1);
+    assert.equal(compared, atomicKeysMax + 1);
     await clock.runAsync(10);
     const table = new StoredFormat('r').recordTable(0, 1);
     assert.equal(written.filter((change) => change.table === table).length, length);

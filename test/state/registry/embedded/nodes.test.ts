@@ -11,7 +11,7 @@ import {
   ProcessMetrics,
   type RegistryEvent,
 } from '../../../../src/index.js';
-import { askStatus, awaitStatus } from '../../../../src/state/registry/embedded/ask-status.js';
+import { fetchStatus, awaitStatus } from '../../../../src/state/registry/embedded/ask-status.js';
 import { SimCluster } from '../../../../src/testing/index.js';
 import { startVoters } from './voter-cluster.js';
 
@@ -131,7 +131,7 @@ describe('registry/embedded: whole nodes', function nodes() {
   it('lets writes wait through a handover that takes longer than an election timeout', async () => {
     const { cluster, names, voters, guest } = await startVoters(3);
     const { registry } = await cluster.settle(cluster.start('client'));
-    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const states = await cluster.settle(Promise.all(voters.map((address) => fetchStatus(guest, address))));
     const leader = names.find((_, at) => readField(states[at], 'role') === 'leader') ?? '';
     // This voter falls behind, so the third one is the successor. The votes for it wait for the disks.
     const resumes = [cluster.disk(names.find((name) => name !== leader) ?? '').hang()];
@@ -171,7 +171,7 @@ describe('registry/embedded: whole nodes', function nodes() {
   it('removes a voter while another one is paused, and reports a voter that stays unresponsive', async () => {
     const { cluster, names, voters, guest } = await startVoters(5);
     const operator = guest.createBackend(voters, 10_000);
-    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const states = await cluster.settle(Promise.all(voters.map((address) => fetchStatus(guest, address))));
     const followers = names.filter((_, at) => readField(states[at], 'role') === 'follower');
     const [first = '', second = '', third = ''] = followers;
     for (const name of [first, second]) cluster.network.machine(name).loop.pause(3000);
@@ -190,7 +190,7 @@ describe('registry/embedded: whole nodes', function nodes() {
   it('removes its leader, although the next leader has no response from a slow voter yet', async () => {
     const { cluster, names, voters, guest } = await startVoters(3);
     const operator = guest.createBackend(voters, 10_000);
-    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const states = await cluster.settle(Promise.all(voters.map((address) => fetchStatus(guest, address))));
     const leader = names.find((_, at) => readField(states[at], 'role') === 'leader');
     cluster.network.machine(names.find((name) => name !== leader) ?? '').loop.pause(900);
     await cluster.pass(400);
@@ -286,7 +286,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     const listener = { message: () => assert.fail('an answer'), closed: () => void (closed += 1) };
     for (const kind of [1, 2, 3, 9]) guest.dial('v0:7700', listener).send(Uint8Array.of(kind, 200, 200));
     await cluster.until(() => closed === 4);
-    const status = await cluster.settle(askStatus(guest, 'v0:7700'));
+    const status = await cluster.settle(fetchStatus(guest, 'v0:7700'));
     assert.ok(!(status instanceof ClusterError) && status.role === 'leader');
   });
 

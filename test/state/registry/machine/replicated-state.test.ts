@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { ByteWriter } from '../../../../src/base/bytes.js';
-import { type Answer, decodeAnswers, writeAnswer } from '../../../../src/state/registry/machine/answers.js';
+import { type VoterResponse, decodeResponses, writeResponse } from '../../../../src/state/registry/machine/answers.js';
 import { isWithin } from '../../../../src/state/registry/machine/key-tree.js';
 import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.js';
 import {
@@ -54,11 +54,11 @@ describe('protocol/registry/replicated-state', () => {
       for (const { store } of [state, ReplicatedState.fromSnapshot(state.toSnapshot())]) {
         const listing = store.list(root);
         assert.deepEqual(new Map(listing.entries.map(({ path, value }) => [path, value])), model);
-        const answer: Answer = { type: 'result', id: 1, value: store.bytes, listing };
+        const answer: VoterResponse = { type: 'result', id: 1, value: store.bytes, listing };
         const writer = new ByteWriter();
-        writeAnswer(writer, answer);
-        assert.deepEqual(decodeAnswers(writer.view()), [{ ...answer, value: state.store.bytes }]);
-        assert.equal(decodeAnswers(writer.view().subarray(0, -1)), undefined);
+        writeResponse(writer, answer);
+        assert.deepEqual(decodeResponses(writer.view()), [{ ...answer, value: state.store.bytes }]);
+        assert.equal(decodeResponses(writer.view().subarray(0, -1)), undefined);
       }
     });
     fc.assert(property, seeded);
@@ -68,7 +68,7 @@ describe('protocol/registry/replicated-state', () => {
     const property = fc.property(fc.array(fc.oneof(fc.nat(3), fc.nat(255)), { maxLength: 30 }), (rest) => {
       assert.doesNotThrow(() => {
         decodeQueries(Uint8Array.of(3, ...rest));
-        decodeAnswers(Uint8Array.of(4, ...rest));
+        decodeResponses(Uint8Array.of(4, ...rest));
         new ReplicatedState().apply(1, decodeCommands(Uint8Array.of(2, ...rest)) ?? { ...origin, commands: [] });
       });
     });

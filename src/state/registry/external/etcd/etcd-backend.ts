@@ -17,11 +17,11 @@ import type { ServerListOptions } from '../../store-options.js';
 import { EtcdGateway } from './etcd-gateway.js';
 
 /**
- * Number of leases whose TTL is cached. `usualSessionMs` is assumed for the rest, such as leases that another node
+ * Number of leases whose TTL is cached. `defaultSessionMs` is assumed for the rest, such as leases that another node
  * opened.
  */
 const leasesMax = 1000;
-const usualSessionMs = 10_000;
+const defaultSessionMs = 10_000;
 
 /**
  * Stores the registry as plain etcd keys. Revisions are etcd revisions, and sessions are leases. In etcd's JSON,
@@ -41,9 +41,9 @@ export class EtcdBackend implements RegistryBackend {
   }
 
   async list(path: string, stale: boolean): Promise<RegistryListing> {
-    const answer = await this.#gateway.call('kv/range', { ...this.#range(path), serializable: stale });
-    const entries = listOf(answer, 'kvs').map((pair) => this.#toEntry(pair));
-    return { revision: revisionOf(answer), entries: entries.filter((entry) => isWithin(entry.path, path)) };
+    const response = await this.#gateway.call('kv/range', { ...this.#range(path), serializable: stale });
+    const entries = listOf(response, 'kvs').map((pair) => this.#toEntry(pair));
+    return { revision: revisionOf(response), entries: entries.filter((entry) => isWithin(entry.path, path)) };
   }
 
   async commit(commit: RegistryCommit): Promise<CommitResult> {
@@ -60,9 +60,9 @@ export class EtcdBackend implements RegistryBackend {
     );
     // If the transaction had no operation, etcd would evaluate the conditions against a possibly stale state.
     const failure = [{ request_range: { key: this.#key('/'), count_only: true } }];
-    const answer = await this.#gateway.call('kv/txn', { compare, success, failure }).catch(allowEndedLease);
-    return readField(answer, 'succeeded') === true
-      ? { committed: true, revision: revisionOf(answer) }
+    const response = await this.#gateway.call('kv/txn', { compare, success, failure }).catch(ignoreLeaseNotFound);
+    return readField(response, 'succeeded') === true
+      ? { committed: true, revision: revisionOf(response) }
       : { committed: false };
   }
 
@@ -95,16 +95,16 @@ export class EtcdBackend implements RegistryBackend {
   }
 
   async renewSession(id: string): Promise<boolean> {
-    const sessionMs = this.#sessionMs.get(id) ?? usualSessionMs;
+    const sessionMs = this.#sessionMs.get(id) ?? defaultSessionMs;
     // Refresh the cache entry, so that only leases that nobody renews are evicted.
     this.#sessionMs.set(id, sessionMs);
     // Use a short timeout, which leaves time to try another server if this one hangs.
-    const answer = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(sessionMs / 4));
-    return Number(readField(readField(answer, 'result'), 'TTL')) > 0;
+    const response = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(sessionMs / 4));
+    return Number(readField(readField(response, 'result'), 'TTL')) > 0;
   }
 
   async closeSession(id: string): Promise<void> {
-    await this.#gateway.call('lease/revoke', { ID: id }).catch(allowEndedLease);
+    await this.#gateway.call('lease/revoke', { ID: id }).catch(ignoreLeaseNotFound);
   }
 
   async close(): Promise<void> {
@@ -154,16 +154,16 @@ export class EtcdBackend implements RegistryBackend {
   }
 }
 
-function allowEndedLease(error: unknown): void {
+function ignoreLeaseNotFound(error: unknown): void {
   if (readField(error, 'code') !== 'not-found') throw error;
 }
 
-function revisionOf(answer: unknown): number {
-  return Number(readField(readField(answer, 'header'), 'revision'));
+function revisionOf(response: unknown): number {
+  return Number(readField(readField(response, 'header'), 'revision'));
 }
 
-function listOf(answer: unknown, field: string): readonly unknown[] {
-  const list = readField(answer, field);
+function listOf(response: unknown, field: string): readonly unknown[] {
+  const list = readField(response, field);
   return Array.isArray(list) ? list : [];
 }
 

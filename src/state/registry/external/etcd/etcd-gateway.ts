@@ -11,7 +11,7 @@ import { WatchedTls } from '../../../../io/tls/certificates.js';
 import { onAbort } from '../../../../base/abort-listener.js';
 
 /** Plain-text responses of a misconfigured server, which has not run the call, each with advice for the operator. */
-const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [
+const setupErrors: readonly (readonly [response: RegExp, advice: string])[] = [
   [
     /^404 page not found/,
     'its JSON gateway is off, or it is older than 3.4; add enable-grpc-gateway: true to its config file',
@@ -23,7 +23,7 @@ const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [
   [/^Client sent an HTTP request to an HTTPS server/, 'it needs TLS; begin its address with https://'],
 ];
 
-const quotaText =
+const quotaMessage =
   'etcd has reached its quota; run etcdctl compact, defrag and alarm disarm, and start it with --auto-compaction-retention=1h';
 
 /** Client for the JSON gateway of etcd 3.4 or later. It retries a call only if the server certainly did not run it. */
@@ -36,14 +36,14 @@ export class EtcdGateway {
   /** The response limit is close to the maximum string length of JavaScript. */
   readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
   readonly #watches = new Set<AbortController>();
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   #token: string | undefined;
   #login: Promise<void> | undefined;
 
   constructor(context: RegistryContext, options: ServerListOptions) {
     this.#context = context;
     this.#options = options;
-    this.#faults = new WarningLog(context.clock, context.logger);
+    this.#errorLog = new WarningLog(context.clock, context.logger);
     this.#servers = new ServerList(options, 2379);
     this.root = this.#servers.root;
     this.#tls = this.#servers.tls && new WatchedTls(this.#servers.tls, context);
@@ -77,7 +77,7 @@ export class EtcdGateway {
       for await (const line of linesOf(input)) {
         const result = readField(this.#parse(line, input.statusCode), 'result');
         const reason = readField(result, 'cancel_reason');
-        if (typeof reason === 'string') throw this.#refusal(reason);
+        if (typeof reason === 'string') throw this.#toError(reason);
         onResult(result);
       }
       throw unavailable('etcd', 'the watch has ended');
@@ -101,7 +101,7 @@ export class EtcdGateway {
     const { username: name, password = '' } = this.#options;
     if (name === undefined || this.#token !== undefined) return;
     this.#login ??= this.#post('auth/authenticate', { name, password: String(password) }, this.#context.timeoutMs)
-      .then((answer) => void (this.#token = String(readField(answer, 'token'))))
+      .then((response) => void (this.#token = String(readField(response, 'token'))))
       .finally(() => (this.#login = undefined));
     await this.#login;
   }
@@ -111,13 +111,13 @@ export class EtcdGateway {
     const request = await this.#toRequest(server, path, body);
     const ended = new AbortController();
     try {
-      const answered = this.#client.request({ ...request, signal: ended.signal });
-      const { status, text } = await awaitStore(this.#context.clock, timeoutMs, answered);
-      const [, todo] = setupFaults.find(([answer]) => status >= 400 && status < 500 && answer.test(text)) ?? [];
-      if (todo !== undefined) throw unavailable(`etcd at ${this.#servers.failed(server)}`, todo);
-      const answer = this.#parse(text, status);
+      const responding = this.#client.request({ ...request, signal: ended.signal });
+      const { status, text } = await awaitStore(this.#context.clock, timeoutMs, responding);
+      const [, advice] = setupErrors.find(([response]) => status >= 400 && status < 500 && response.test(text)) ?? [];
+      if (advice !== undefined) throw unavailable(`etcd at ${this.#servers.failed(server)}`, advice);
+      const response = this.#parse(text, status);
       if (status !== 200) throw new Error(`HTTP status ${status}`);
-      return answer;
+      return response;
     } catch (error) {
       if (error instanceof ClusterError) throw error;
       ended.abort();
@@ -139,9 +139,9 @@ export class EtcdGateway {
   }
 
   #parse(text: string, status = 200): unknown {
-    let answer: unknown;
+    let response: unknown;
     try {
-      answer = JSON.parse(text);
+      response = JSON.parse(text);
     } catch (cause) {
       const start = text
         .slice(0, 200)
@@ -149,25 +149,25 @@ export class EtcdGateway {
         .trim();
       throw new Error(`HTTP status ${status}, and no JSON of etcd: ${start}`, { cause });
     }
-    const error = readField(answer, 'message') ?? readField(answer, 'error');
-    if (error !== undefined) throw this.#refusal(errorText(error));
-    return answer;
+    const error = readField(response, 'message') ?? readField(response, 'error');
+    if (error !== undefined) throw this.#toError(errorText(error));
+    return response;
   }
 
   /**
    * Converts an error message from etcd. A plain `Error`, rather than a `ClusterError`, means that this server is
    * unhealthy.
    */
-  #refusal(message: string): Error {
+  #toError(message: string): Error {
     if (message.includes('lease not found')) return new ClusterError('not-found', message);
     if (/too many operations|too large|larger than max/.test(message)) {
       return new ClusterError('too-large', `${message}; raise --max-txn-ops or --max-request-bytes of etcd`);
     }
     if (message.includes('database space exceeded')) {
-      this.#faults.warn(quotaText, 'etcd', { why: message });
+      this.#errorLog.warn(quotaMessage, 'etcd', { why: message });
       // The outcome is unknown: etcd applies the write that triggers its quota alarm, but returns this error for it
       // too.
-      return resultUnknown(message, quotaText);
+      return resultUnknown(message, quotaMessage);
     }
     if (!/auth|permission denied|user name/.test(message)) return new Error(message);
     // Tokens expire, so make the next attempt log in again.

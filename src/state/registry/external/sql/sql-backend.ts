@@ -16,7 +16,7 @@ import { commitSize, repeatEvery } from '../store-calls.js';
 import { readDatabaseUrl } from '../../../../io/sql/database-url.js';
 import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
 import { SqlConnection } from './sql-connection.js';
-import { columnToText, SqlTables } from './sql-tables.js';
+import { columnToString, SqlTables } from './sql-tables.js';
 import { unusedWarning } from '../../../../io/sql/database-parameters.js';
 import { WatchedTls } from '../../../../io/tls/certificates.js';
 import type { DatabaseOptions } from '../../store-options.js';
@@ -74,7 +74,9 @@ class SqlBackend implements RegistryBackend {
       const found = await this.#reader.run((query) => this.#tables.read(query, paths, 'value'));
       return paths.map((path) => found.get(path));
     });
-    this.#commits = new Batches(context, 200_000, (commits) => this.#change(() => Promise.resolve(commits)));
+    this.#commits = new Batches(context, 200_000, (commits) =>
+      this.#commitInTransaction(() => Promise.resolve(commits)),
+    );
     this.#stops = [
       () => void (watched && watched.stop()),
       repeatEvery(context, pollMs, () => this.#followers.poll()),
@@ -107,7 +109,7 @@ class SqlBackend implements RegistryBackend {
     // If all nodes were down, their expired keys must be deleted before this node reads them.
     await this.#sweep();
     let id = '';
-    await this.#change(async (query, revision) => {
+    await this.#commitInTransaction(async (query, revision) => {
       id = String(revision + 1);
       const sql = `INSERT INTO ${this.#prefix}_sessions VALUES (?, ?, ?, ${this.#now} + ?)`;
       await query(sql, [id, this.#nodeName, sessionMs, sessionMs]);
@@ -137,20 +139,20 @@ class SqlBackend implements RegistryBackend {
       query(`SELECT id FROM ${this.#prefix}_sessions WHERE ${isExpired}`),
     );
     // The expiry is checked again, because a renewal may have been in flight.
-    for (const [id] of rows) await this.#endSession(columnToText(id), isExpired);
+    for (const [id] of rows) await this.#endSession(columnToString(id), isExpired);
   }
 
   async #endSession(id: string, condition: string): Promise<void> {
-    await this.#change(async (query) => {
+    await this.#commitInTransaction(async (query) => {
       const { count } = await query(`DELETE FROM ${this.#prefix}_sessions WHERE id = ? AND ${condition}`, [id]);
       if (count === 0) return [];
       const { rows } = await query(`SELECT path FROM ${this.#prefix}_keys WHERE session_id = ?`, [id]);
-      return [deletionOf(rows.map(([path]) => columnToText(path)))];
+      return [deletionOf(rows.map(([path]) => columnToString(path)))];
     });
   }
 
   /** In one transaction under the write lock, runs `prepare` and then applies the commits that it returns. */
-  async #change(
+  async #commitInTransaction(
     prepare: (query: SqlQuery, revision: number) => Promise<readonly RegistryCommit[]>,
   ): Promise<readonly CommitResult[]> {
     const results = await this.#writer.transaction(async (query) => {
@@ -162,7 +164,7 @@ class SqlBackend implements RegistryBackend {
       const entries = await this.#tables.read(query, paths, 'NULL');
       const sessions =
         sessionsOf(commits).length === 0 ? [] : (await query(`SELECT id FROM ${this.#prefix}_sessions`)).rows;
-      const ids = new Set(sessions.map(([id]) => columnToText(id)));
+      const ids = new Set(sessions.map(([id]) => columnToString(id)));
       const plan = planCommits(
         { revision, get: (path) => entries.get(path), hasSession: (id) => ids.has(id) },
         commits,

@@ -6,7 +6,7 @@ import type { HistoryPage } from '../followers.js';
 import type { SqlDialect, SqlQuery, SqlValue } from './dialects.js';
 
 const format = 1;
-const revisionsKept = 10_000;
+const retainedRevisions = 10_000;
 const pageRevisionsMax = 128;
 const columns = 'revision, path, value, created, session_id';
 const between = 'revision > ? AND revision <= ?';
@@ -71,7 +71,7 @@ export class SqlTables {
     const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
     const found = new Map<string, RegistryEntry>();
     for (const part of split(paths.map((path) => [path]))) {
-      const { rows } = await query(`${select} ${marks(part)}`, part.flat());
+      const { rows } = await query(`${select} ${placeholders(part)}`, part.flat());
       for (const entry of rows.map(rowToEntry)) found.set(entry.path, entry);
     }
     return found;
@@ -97,7 +97,7 @@ export class SqlTables {
 
   async history(query: SqlQuery, after: number): Promise<HistoryPage> {
     const settled = await this.#readSettled(query);
-    if (settled <= after) return { start: settled - revisionsKept, end: settled, hasMore: false, history: [] };
+    if (settled <= after) return { start: settled - retainedRevisions, end: settled, hasMore: false, history: [] };
     const count = this.#pageRevisions;
     const end = Math.min(settled, after + count);
     // If this page is too large for the deadline, the next attempt reads only one revision.
@@ -113,14 +113,14 @@ export class SqlTables {
       const change: RegistryChange = row[2] === null ? { type: 'delete', path: entry.path } : { type: 'put', ...entry };
       history[entry.revision - after - 1]?.changes.push(change);
     }
-    return { start: revision - revisionsKept, end, hasMore: end < revision, history };
+    return { start: revision - retainedRevisions, end, hasMore: end < revision, history };
   }
 
   async write(query: SqlQuery, { revision, history, keys }: CommitPlan): Promise<void> {
     if (history.length === 0) return;
     const prefix = this.#prefix;
     for (const part of split([...keys.keys()].map((path) => [path]))) {
-      await query(`DELETE FROM ${prefix}_keys WHERE path IN ${marks(part)}`, part.flat());
+      await query(`DELETE FROM ${prefix}_keys WHERE path IN ${placeholders(part)}`, part.flat());
     }
     const changes = history.flatMap((commit) =>
       commit.changes.map((change) =>
@@ -130,12 +130,12 @@ export class SqlTables {
     const entries = [...keys.values()].filter((entry) => entry !== undefined).map(entryToRow);
     for (const [table, rows] of Object.entries({ keys: entries, changes })) {
       for (const part of split(rows)) {
-        await query(`INSERT INTO ${prefix}_${table} (${columns}) VALUES ${part.map(marks).join()}`, part.flat());
+        await query(`INSERT INTO ${prefix}_${table} (${columns}) VALUES ${part.map(placeholders).join()}`, part.flat());
       }
     }
     await query(`UPDATE ${prefix}_head SET revision = ? WHERE id = 1`, [revision]);
     if (revision % 1000 < history.length) {
-      await query(`DELETE FROM ${prefix}_changes WHERE revision <= ?`, [revision - revisionsKept]);
+      await query(`DELETE FROM ${prefix}_changes WHERE revision <= ?`, [revision - retainedRevisions]);
     }
   }
 
@@ -193,25 +193,25 @@ export class SqlTables {
 const missingTableCodes = new Set<unknown>(['ER_NO_SUCH_TABLE', '42P01']);
 
 /** Converts a string or UTF-8 column to a string. NULL becomes the empty string. */
-export function columnToText(column: unknown): string {
+export function columnToString(column: unknown): string {
   return typeof column === 'string' || Buffer.isBuffer(column) ? column.toString() : '';
 }
 
 function rowToEntry([revision, path, value, created, session]: readonly unknown[]): RegistryEntry {
   const entry = {
-    path: columnToText(path),
-    value: columnToText(value),
+    path: columnToString(path),
+    value: columnToString(value),
     revision: Number(revision),
     created: Number(created),
   };
-  return session === null ? entry : { ...entry, session: columnToText(session) };
+  return session === null ? entry : { ...entry, session: columnToString(session) };
 }
 
 function entryToRow({ revision, path, value, created, session }: RegistryEntry): SqlValue[] {
   return [revision, path, textToBytes(value), created, session ?? null];
 }
 
-function marks(values: readonly unknown[]): string {
+function placeholders(values: readonly unknown[]): string {
   return `(${values.map(() => '?').join()})`;
 }
 

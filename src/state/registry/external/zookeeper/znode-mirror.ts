@@ -5,7 +5,7 @@ import type { HistoryPage } from '../followers.js';
 import { toEntry } from './znode-records.js';
 
 /** Number of recent transactions whose changes are retained, both in ZooKeeper and in each mirror. */
-export const transactionsKept = 500;
+export const retainedTransactions = 500;
 
 /** An operation on the znode of a path. A znode without an entry exists only as the parent of others. */
 export interface ZnodeChange {
@@ -32,7 +32,7 @@ export class ZnodeMirror {
 
   set(path: string, entry: RegistryEntry | undefined): void {
     this.#count(this.#counts, path, entry);
-    for (const above of pathsUpFrom(path)) if (this.#counts.get(above) === 0) this.#counts.delete(above);
+    for (const ancestor of pathsUpFrom(path)) if (this.#counts.get(ancestor) === 0) this.#counts.delete(ancestor);
     if (entry === undefined) this.keys.delete(path);
     else this.keys.set(entry);
     if (entry?.session === undefined) this.sessions.delete(path);
@@ -49,7 +49,7 @@ export class ZnodeMirror {
       this.revision = revision;
     }
     this.transactions += 1;
-    if (this.#records.push(history) > transactionsKept) this.#records.shift();
+    if (this.#records.push(history) > retainedTransactions) this.#records.shift();
   }
 
   history(after: number): HistoryPage {
@@ -74,13 +74,13 @@ export class ZnodeMirror {
 
   #count(counts: Map<string, number>, path: string, entry: RegistryEntry | undefined): void {
     const difference = Number(entry !== undefined) - Number(this.keys.get(path) !== undefined);
-    for (const above of pathsUpFrom(path)) {
-      counts.set(above, (counts.get(above) ?? this.#counts.get(above) ?? 0) + difference);
+    for (const ancestor of pathsUpFrom(path)) {
+      counts.set(ancestor, (counts.get(ancestor) ?? this.#counts.get(ancestor) ?? 0) + difference);
     }
   }
 }
 
 /** Yields a path and its ancestors, except `/`. */
 export function* pathsUpFrom(path: string): Generator<string> {
-  for (let above = path; above !== '/'; above = findParent(above) ?? '/') yield above;
+  for (let ancestor = path; ancestor !== '/'; ancestor = findParent(ancestor) ?? '/') yield ancestor;
 }

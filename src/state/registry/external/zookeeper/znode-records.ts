@@ -39,12 +39,12 @@ export function readHistory(text: string): readonly Revision[] {
 /** Extracts the fields of an entry from a value. Throws `damaged` if one is missing. */
 export function toEntry(value: unknown): RegistryEntry {
   const entry = {
-    path: textOf(value, 'path'),
-    value: textOf(value, 'value'),
+    path: stringOf(value, 'path'),
+    value: stringOf(value, 'value'),
     revision: numberOf(value, 'revision'),
     created: numberOf(value, 'created'),
   };
-  return readField(value, 'session') === undefined ? entry : { ...entry, session: textOf(value, 'session') };
+  return readField(value, 'session') === undefined ? entry : { ...entry, session: stringOf(value, 'session') };
 }
 
 /** Percent-encodes the characters that ZooKeeper rejects in names, such as emoji. */
@@ -53,34 +53,34 @@ export function escapePath(path: string): string {
 }
 
 function toChange(value: unknown): RegistryChange {
-  return textOf(value, 'type') === 'put'
+  return stringOf(value, 'type') === 'put'
     ? { type: 'put', ...toEntry(value) }
-    : { type: 'delete', path: textOf(value, 'path') };
+    : { type: 'delete', path: stringOf(value, 'path') };
 }
 
 function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    return refuse('JSON', cause);
+    return throwCorrupt('JSON', cause);
   }
 }
 
 function toList(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : refuse('list');
+  return Array.isArray(value) ? value : throwCorrupt('list');
 }
 
-function textOf(value: unknown, name: string): string {
+function stringOf(value: unknown, name: string): string {
   const field = readField(value, name);
-  return typeof field === 'string' ? field : refuse(name);
+  return typeof field === 'string' ? field : throwCorrupt(name);
 }
 
 function numberOf(value: unknown, name: string): number {
   const field = readField(value, name);
-  return typeof field === 'number' ? field : refuse(name);
+  return typeof field === 'number' ? field : throwCorrupt(name);
 }
 
-function refuse(what: string, cause?: unknown): never {
+function throwCorrupt(what: string, cause?: unknown): never {
   throw new ClusterError('damaged', `a znode of the registry has no ${what}; other programs must not write there`, {
     cause,
   });

@@ -2,15 +2,15 @@ import { ClusterError } from '../../../../base/errors.js';
 import type { WarningLog } from '../../../../base/fault-log.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import { unavailable } from '../store-calls.js';
-import { pathsUpFrom, transactionsKept, ZnodeMirror } from './znode-mirror.js';
+import { pathsUpFrom, retainedTransactions, ZnodeMirror } from './znode-mirror.js';
 import { escapePath, type Head, readEntry, readHead, readHistory, writeHead } from './znode-records.js';
 import type { Znode, ZookeeperClient } from './zookeeper-client.js';
 import { anyVersion, multi, type Operation, operations, results, writePacket } from './zookeeper-wire.js';
 
-const readsAtOnce = 64;
-const lossText =
+const concurrentReadsMax = 64;
+const dataLossMessage =
   'the servers have lost data that this node has seen; give them their data back, or restart all nodes to continue with what they have';
-const restoreText = 'the servers have come back with older data than this node has seen: restart all nodes';
+const restoredMessage = 'the servers have come back with older data than this node has seen: restart all nodes';
 
 /**
  * Reads and writes the znodes that docs/reference/formats.md describes, and mirrors them in memory. Each transaction
@@ -20,7 +20,7 @@ export class ZnodeStore {
   readonly #client: ZookeeperClient;
   readonly #root: string;
   readonly #requestBytesMax: number;
-  readonly #faults: WarningLog;
+  readonly #errorLog: WarningLog;
   #mirror: ZnodeMirror | undefined;
   /** Version of the `head` znode at the last read. A write succeeds only if it is unchanged. */
   #headVersion = 0;
@@ -30,11 +30,11 @@ export class ZnodeStore {
    * Whether the servers were restored from a backup. It is never reset, because other nodes may since have written as
    * many transactions as this one has seen.
    */
-  #wentBack = false;
+  #wasRestored = false;
   #hasLostData = false;
 
-  constructor(client: ZookeeperClient, root: string, requestBytesMax: number, faults: WarningLog) {
-    this.#faults = faults;
+  constructor(client: ZookeeperClient, root: string, requestBytesMax: number, errorLog: WarningLog) {
+    this.#errorLog = errorLog;
     this.#client = client;
     this.#root = root;
     this.#requestBytesMax = requestBytesMax;
@@ -74,8 +74,8 @@ export class ZnodeStore {
       ...sessions.map((id): Operation => [operations.check, `${root}/sessions/${id}`, anyVersion]),
       this.#client.createOperation(`${root}/changes/${transactions}`, JSON.stringify(plan.history)),
     ];
-    if (transactions > transactionsKept) {
-      parts.push([operations.delete, `${root}/changes/${transactions - transactionsKept}`, anyVersion]);
+    if (transactions > retainedTransactions) {
+      parts.push([operations.delete, `${root}/changes/${transactions - retainedTransactions}`, anyVersion]);
     }
     for (const { type, path, entry } of mirror.changesFor(plan)) {
       const [znode, text] = [`${root}/keys${escapePath(path)}`, entry === undefined ? '' : JSON.stringify(entry)];
@@ -86,8 +86,8 @@ export class ZnodeStore {
     const transaction = multi(parts);
     const { length } = writePacket(transaction);
     if (length > this.#requestBytesMax) {
-      const todo = 'raise jute.maxbuffer of all servers, and then the option requestMax';
-      throw new ClusterError('too-large', `this commit needs a request of ${length} bytes to ZooKeeper; ${todo}`);
+      const advice = 'raise jute.maxbuffer of all servers, and then the option requestMax';
+      throw new ClusterError('too-large', `this commit needs a request of ${length} bytes to ZooKeeper; ${advice}`);
     }
     if ((await this.#client.call(transaction, results.badVersion, results.noNode)) === undefined) return false;
     mirror.apply(plan.history);
@@ -124,7 +124,7 @@ export class ZnodeStore {
     const seen = this.#mirror?.transactions ?? 0;
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
     const isKnown = (head: Znode | undefined): boolean =>
-      seen === 0 || (!this.#wentBack && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
+      seen === 0 || (!this.#wasRestored && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
     let head = await read();
     if (!isKnown(head)) {
       // This server may merely lag behind the others.
@@ -133,16 +133,16 @@ export class ZnodeStore {
     }
     this.#hasLostData = !isKnown(head);
     if (!this.#hasLostData) return head;
-    this.#wentBack ||= head?.birth === this.#headBirth;
-    const text = this.#wentBack ? restoreText : lossText;
-    this.#faults.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });
+    this.#wasRestored ||= head?.birth === this.#headBirth;
+    const text = this.#wasRestored ? restoredMessage : dataLossMessage;
+    this.#errorLog.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });
     throw unavailable('ZooKeeper', text);
   }
 
   /** Applies the transactions up to `head` to the mirror. Returns false if they are no longer retained. */
   async #replay(mirror: ZnodeMirror, head: Head): Promise<boolean> {
     while (mirror.transactions < head.transactions) {
-      const length = Math.min(readsAtOnce, head.transactions - mirror.transactions);
+      const length = Math.min(concurrentReadsMax, head.transactions - mirror.transactions);
       const paths = Array.from({ length }, (_, index) => `${this.#root}/changes/${mirror.transactions + index + 1}`);
       for (const record of await Promise.all(paths.map((path) => this.#client.read(path)))) {
         if (record === undefined) return false;
@@ -165,10 +165,10 @@ export class ZnodeStore {
       if (entry !== undefined) mirror.set(entry.path, entry);
       if (hasChildren) for (const name of await this.#client.children(path)) paths.push(`${path}/${name}`);
     };
-    while (paths.length > 0) await Promise.all(paths.splice(-readsAtOnce).map(visit));
+    while (paths.length > 0) await Promise.all(paths.splice(-concurrentReadsMax).map(visit));
     const head = await this.#readHead();
     // Also replay some earlier transactions, for watches that start at a past revision.
-    mirror.transactions = Math.max(0, Math.min(before.transactions, head.transactions - transactionsKept / 2));
+    mirror.transactions = Math.max(0, Math.min(before.transactions, head.transactions - retainedTransactions / 2));
     if (await this.#replay(mirror, head)) return mirror;
     throw unavailable('ZooKeeper', 'the keys changed too often while this node read them');
   }

@@ -93,11 +93,11 @@ export class ZookeeperBackend implements RegistryBackend {
     await this.#sweep();
     const client = new ZookeeperClient({ ...this.#deps, sessionMs });
     try {
-      const answer = await client.call(
+      const response = await client.call(
         client.createOperation(`${this.#sessionsPath}/s`, this.#context.nodeName, 'ephemeral-sequential'),
       );
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
-      const id = bytesToText(readBytes(must(answer, 'the name of the znode'))).slice(this.#sessionsPath.length + 1);
+      const id = bytesToText(readBytes(must(response, 'the name of the znode'))).slice(this.#sessionsPath.length + 1);
       this.#sessions.set(id, client);
       return { id, sessionMs: client.sessionMs };
     } catch (error) {

@@ -12,7 +12,7 @@ import {
   readBytes,
   readInt,
   readMultiResult,
-  readTexts,
+  readStrings,
   results,
 } from './zookeeper-wire.js';
 import type { WatchedTls } from '../../../../io/tls/certificates.js';
@@ -45,8 +45,8 @@ const noSession: readonly Field[] = [0, 0, new Uint8Array(16)];
 /** Cap on the handshake timeout, because a starting server may accept a connection and never respond. */
 const connectMsMax = 4000;
 const authRequest = -4;
-const allRights = 31;
-const refusals = new Map([
+const allPermissions = 31;
+const errorMessages = new Map([
   [-102, 'access is denied; check the username and password'],
   [-111, 'another program has put a znode below the keys of the registry; remove it'],
   [-114, 'the server has refused the access list of a new znode; check that it takes logins by digest'],
@@ -93,40 +93,40 @@ export class ZookeeperClient {
   /** Builds a create operation. With a login, only that user has access to the znode. */
   createOperation(path: string, text: string, mode: 'lasting' | 'ephemeral-sequential' = 'lasting'): Operation {
     const identity = this.#deps.login === undefined ? ['world', 'anyone'] : ['auth', ''];
-    return [operations.create, path, text, 1, allRights, ...identity, mode === 'lasting' ? 0 : 3];
+    return [operations.create, path, text, 1, allPermissions, ...identity, mode === 'lasting' ? 0 : 3];
   }
 
   /** Resolves with the response, or with `undefined` if the server returned one of the `expected` error codes. */
   async call(operation: Operation, ...expected: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
     this.#requests = (this.#requests % 0x7fff_ffff) + 1;
-    const answer = await socket.request([this.#requests, ...operation], this.#timeoutMs);
-    const seen = [readInt(answer), readInt(answer)] as const;
+    const response = await socket.request([this.#requests, ...operation], this.#timeoutMs);
+    const seen = [readInt(response), readInt(response)] as const;
     if (seen[0] >= 0 && seen.some((half) => half !== 0)) this.#lastSeen = seen;
-    const code = readInt(answer) || (operation[0] === operations.multi ? readMultiResult(answer) : results.ok);
-    if (code === results.ok) return answer;
+    const code = readInt(response) || (operation[0] === operations.multi ? readMultiResult(response) : results.ok);
+    if (code === results.ok) return response;
     if (expected.includes(code)) return undefined;
     // Codes of -100 and below are rejections, which had no effect. The others are server failures.
-    throw (code <= -100 ? unavailable : resultUnknown)('ZooKeeper', refusals.get(code) ?? `error code ${code}`);
+    throw (code <= -100 ? unavailable : resultUnknown)('ZooKeeper', errorMessages.get(code) ?? `error code ${code}`);
   }
 
   async read(path: string, watch = false): Promise<Znode | undefined> {
-    const answer = await this.call([operations.getData, path, watch], results.noNode);
-    if (answer === undefined) return undefined;
-    const text = bytesToText(readBytes(answer));
+    const response = await this.call([operations.getData, path, watch], results.noNode);
+    if (response === undefined) return undefined;
+    const text = bytesToText(readBytes(response));
     // The Stat record begins with czxid, mzxid, ctime and mtime, of eight bytes each. Use czxid and ctime.
-    const birth = Array.from({ length: 8 }, () => readInt(answer))
+    const birth = Array.from({ length: 8 }, () => readInt(response))
       .filter((_, at) => at % 4 < 2)
       .join();
-    const version = readInt(answer);
+    const version = readInt(response);
     // Skip cversion, aversion, ephemeralOwner and dataLength to reach numChildren.
-    answer.skip(20);
-    return { text, birth, version, hasChildren: readInt(answer) > 0 };
+    response.skip(20);
+    return { text, birth, version, hasChildren: readInt(response) > 0 };
   }
 
   async children(path: string): Promise<string[]> {
-    const answer = await this.call([operations.getChildren, path, false], results.noNode);
-    return answer === undefined ? [] : readTexts(answer);
+    const response = await this.call([operations.getChildren, path, false], results.noNode);
+    return response === undefined ? [] : readStrings(response);
   }
 
   /** Closes only the connection. The server ends the session when it times out. */
@@ -157,7 +157,7 @@ export class ZookeeperClient {
       const socket = new ZookeeperSocket(clock, servers, tls, onWatch);
       this.#socket = socket;
       try {
-        await this.#greet(socket);
+        await this.#handshake(socket);
         return socket;
       } catch (error) {
         socket.close();
@@ -166,14 +166,14 @@ export class ZookeeperClient {
     }
   }
 
-  async #greet(socket: ZookeeperSocket): Promise<void> {
+  async #handshake(socket: ZookeeperSocket): Promise<void> {
     const { login, sessionMs } = this.#deps;
-    const answer = await socket.request(
+    const response = await socket.request(
       [0, ...this.#lastSeen, 2 * sessionMs, ...this.#session, false],
       Math.min(this.#timeoutMs, connectMsMax),
     );
-    const grantedMs = readInt(answer);
-    this.#session = grantedMs > 0 ? [readInt(answer), readInt(answer), readBytes(answer)] : noSession;
+    const grantedMs = readInt(response);
+    this.#session = grantedMs > 0 ? [readInt(response), readInt(response), readBytes(response)] : noSession;
     if (grantedMs <= 0) throw new ClusterError('unavailable', 'the session has expired');
     this.sessionMs = Math.floor(grantedMs / 2);
     if (login !== undefined) await socket.request([authRequest, operations.auth, 0, 'digest', login], this.#timeoutMs);

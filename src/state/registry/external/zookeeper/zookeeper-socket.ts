@@ -49,10 +49,10 @@ export class ZookeeperSocket {
   /** Sends a request, and resolves with the response after its first integer. A timeout closes the connection. */
   async request(fields: readonly Field[], timeoutMs: number): Promise<ByteReader> {
     if (!this.isOpen) throw unavailable('ZooKeeper', 'the connection is closed');
-    const answer = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));
+    const response = new Promise<ByteReader>((resolve, reject) => void this.#waiting.push({ resolve, reject }));
     this.#socket.write(writePacket(fields));
-    awaitStore(this.#clock, timeoutMs, answer).catch((error: Error) => this.#socket.destroy(error));
-    return answer;
+    awaitStore(this.#clock, timeoutMs, response).catch((error: Error) => this.#socket.destroy(error));
+    return response;
   }
 
   close(): void {

@@ -76,10 +76,10 @@ export function readBytes(reader: ByteReader): Uint8Array {
 }
 
 /** Reads a list of strings. Throws RangeError if it is truncated. */
-export function readTexts(reader: ByteReader): string[] {
-  const texts = [];
-  for (let left = readInt(reader); left > 0; left -= 1) texts.push(bytesToText(readBytes(reader)));
-  return texts;
+export function readStrings(reader: ByteReader): string[] {
+  const strings = [];
+  for (let left = readInt(reader); left > 0; left -= 1) strings.push(bytesToText(readBytes(reader)));
+  return strings;
 }
 
 /** Splits a byte stream into length-prefixed packets. */

@@ -7,7 +7,7 @@ const factorMax = 8;
  * syncs. If these take longer than the timeout, each election is interrupted by the next, and voters with slow disks
  * never elect a leader.
  */
-export class ElectionPatience {
+export class ElectionBackoff {
   /** The commit index when the latest term began. */
   #commit = -1;
   /** Number of terms that have begun since `#commit` was reached. */

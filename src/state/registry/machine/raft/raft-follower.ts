@@ -2,7 +2,7 @@ import { invariant } from '../../../../base/assert.js';
 import type { RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import type { RaftJournal } from './raft-journal.js';
-import type { AppendAnswer, AppendRequest, RaftMessage, SnapshotPart } from './raft-message.js';
+import type { AppendResponse, AppendRequest, RaftMessage, SnapshotChunk } from './raft-message.js';
 
 /** The parts of its `RaftMachine` that a follower uses. */
 export interface FollowerContext {
@@ -36,12 +36,12 @@ export class RaftFollower {
     const { journal } = this.#context;
     const { log } = journal;
     this.#round = Math.max(this.#round, round);
-    const isKnown = previousIndex < log.start || log.termAt(previousIndex) === previousTerm;
-    if (!isKnown) {
-      this.#answer({ isMatch: false, index: this.#findHint(previousIndex), previousIndex, round });
+    const isMatch = previousIndex < log.start || log.termAt(previousIndex) === previousTerm;
+    if (!isMatch) {
+      this.#respond({ isMatch: false, index: this.#findHint(previousIndex), previousIndex, round });
       return true;
     }
-    if (!this.#take(request)) return false;
+    if (!this.#appendNew(request)) return false;
     this.#matched = Math.max(this.#matched, previousIndex + entries.length);
     journal.commitTo(Math.min(commit, this.#matched));
     // New entries are acknowledged once they are synced. A heartbeat never waits for the disk.
@@ -53,11 +53,11 @@ export class RaftFollower {
   acknowledge(): void {
     if (this.#matched < 0) return;
     const index = Math.min(this.#context.journal.stored, this.#matched);
-    this.#answer({ isMatch: true, index, previousIndex: 0, round: this.#round });
+    this.#respond({ isMatch: true, index, previousIndex: 0, round: this.#round });
   }
 
-  onSnapshot(part: SnapshotPart): void {
-    const { lastIndex, lastTerm, voters, round } = part;
+  onSnapshot(chunk: SnapshotChunk): void {
+    const { lastIndex, lastTerm, voters, round } = chunk;
     const { journal, term, send, install } = this.#context;
     this.#round = Math.max(this.#round, round);
     if (lastIndex <= journal.commit || journal.log.termAt(lastIndex) === lastTerm) {
@@ -67,7 +67,7 @@ export class RaftFollower {
       this.acknowledge();
       return;
     }
-    const data = this.#receiver.take(part);
+    const data = this.#receiver.take(chunk);
     if (data === undefined) {
       send({ kind: 'snapshot-answer', term, lastIndex, offset: this.#receiver.offset, round });
       return;
@@ -76,24 +76,24 @@ export class RaftFollower {
     install({ index: lastIndex, term: lastTerm, voters, data });
   }
 
-  #answer(answer: Omit<AppendAnswer, 'kind' | 'term'>): void {
+  #respond(response: Omit<AppendResponse, 'kind' | 'term'>): void {
     const { term, send, journal } = this.#context;
-    invariant(!answer.isMatch || answer.index <= journal.stored, 'that only synced entries are acknowledged');
-    send({ kind: 'append-answer', term, ...answer });
+    invariant(!response.isMatch || response.index <= journal.stored, 'that only synced entries are acknowledged');
+    send({ kind: 'append-answer', term, ...response });
   }
 
   /**
    * Appends the new entries, and truncates the log only at a conflict. Returns false if that would remove a committed
    * entry, or one that is known to match this leader's log.
    */
-  #take({ previousIndex, entries }: AppendRequest): boolean {
+  #appendNew({ previousIndex, entries }: AppendRequest): boolean {
     const { journal } = this.#context;
     const { log } = journal;
-    const isEqual = (entry: RaftEntry, place: number): boolean => {
-      const index = previousIndex + 1 + place;
+    const isEqual = (entry: RaftEntry, offset: number): boolean => {
+      const index = previousIndex + 1 + offset;
       return index <= log.start || log.termAt(index) === entry.term;
     };
-    const firstNew = entries.findIndex((entry, place) => !isEqual(entry, place));
+    const firstNew = entries.findIndex((entry, offset) => !isEqual(entry, offset));
     if (firstNew < 0) return true;
     const from = previousIndex + 1 + firstNew;
     if (from <= Math.max(journal.commit, this.#matched)) return false;
@@ -129,13 +129,13 @@ class SnapshotReceiver {
   }
 
   /** Adds a chunk, and returns the data once it is complete. An out-of-order chunk is ignored. */
-  take(part: SnapshotPart): Uint8Array | undefined {
-    const isOther = part.lastIndex !== this.#index || part.term !== this.#term;
-    if (isOther || part.offset === 0) this.#restart(part);
-    if (part.offset !== this.#received || part.totalBytes > snapshotBytesMax) return undefined;
-    this.#bytes.push(part.bytes.slice());
-    this.#received += part.bytes.length;
-    if (this.#received < part.totalBytes) return undefined;
+  take(chunk: SnapshotChunk): Uint8Array | undefined {
+    const isOther = chunk.lastIndex !== this.#index || chunk.term !== this.#term;
+    if (isOther || chunk.offset === 0) this.#restart(chunk);
+    if (chunk.offset !== this.#received || chunk.totalBytes > snapshotBytesMax) return undefined;
+    this.#bytes.push(chunk.bytes.slice());
+    this.#received += chunk.bytes.length;
+    if (this.#received < chunk.totalBytes) return undefined;
     const data = new Uint8Array(this.#received);
     let at = 0;
     for (const bytes of this.#bytes) {
@@ -146,7 +146,7 @@ class SnapshotReceiver {
     return data;
   }
 
-  #restart({ lastIndex, term }: Pick<SnapshotPart, 'lastIndex' | 'term'>): void {
+  #restart({ lastIndex, term }: Pick<SnapshotChunk, 'lastIndex' | 'term'>): void {
     this.#index = lastIndex;
     this.#term = term;
     this.#bytes = [];

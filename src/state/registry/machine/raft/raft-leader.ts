@@ -5,7 +5,7 @@ import type { RaftEffects, RaftRules, RaftSnapshot } from './raft-effects.js';
 import { type Voter, votersMax, votersToBytes } from './raft-entry.js';
 import type { RaftJournal } from './raft-journal.js';
 import type { RaftLog } from './raft-log.js';
-import type { AppendAnswer, SnapshotAnswer } from './raft-message.js';
+import type { AppendResponse, SnapshotResponse } from './raft-message.js';
 
 /** The parts of its `RaftMachine` that a leader uses. */
 export interface LeaderContext {
@@ -50,7 +50,7 @@ export class RaftLeader {
   readonly #firstIndex: number;
   #heartbeatAt: MonotonicMs;
   /** When to check next that a majority still responds. */
-  #quorumAt: MonotonicMs;
+  #quorumCheckAt: MonotonicMs;
   /** Number of the latest heartbeat round. */
   #round = 0;
   /** Pending reads, each with the round that a majority must confirm. */
@@ -63,14 +63,14 @@ export class RaftLeader {
   constructor(context: LeaderContext, emptyEntry: Uint8Array, now: MonotonicMs) {
     this.#context = context;
     this.#heartbeatAt = now;
-    this.#quorumAt = after(now, context.rules.electionMs);
+    this.#quorumCheckAt = after(now, context.rules.electionMs);
     this.#firstIndex = context.append('empty', emptyEntry);
     this.#refreshPeers(now);
   }
 
   /** When `tick` next has work to do. */
   get wakeAt(): MonotonicMs {
-    return this.#heartbeatAt < this.#quorumAt ? this.#heartbeatAt : this.#quorumAt;
+    return this.#heartbeatAt < this.#quorumCheckAt ? this.#heartbeatAt : this.#quorumCheckAt;
   }
 
   /** Whether an entry of this term is committed, so that the commit index covers all earlier terms. */
@@ -88,8 +88,8 @@ export class RaftLeader {
   }
 
   tick(now: MonotonicMs): void {
-    if (now >= this.#quorumAt) {
-      this.#quorumAt = after(now, this.#context.rules.electionMs);
+    if (now >= this.#quorumCheckAt) {
+      this.#quorumCheckAt = after(now, this.#context.rules.electionMs);
       if (this.majoritySeenAt(now) < now - this.#context.rules.electionMs) {
         this.#context.stepDown(now);
         return;
@@ -97,25 +97,25 @@ export class RaftLeader {
     }
     if (this.#transfer !== undefined && now >= this.#transfer.untilMs) this.#transfer = undefined;
     if (this.#newcomer !== undefined && now >= this.#newcomer.untilMs) this.#endNewcomer(now);
-    if (now >= this.#heartbeatAt) this.#beat(now);
+    if (now >= this.#heartbeatAt) this.#sendHeartbeats(now);
   }
 
   /** Makes the heartbeat due now, and the quorum check too if it is due soon. */
   makeHeartbeatDue(now: MonotonicMs): void {
     this.#heartbeatAt = now;
-    if (this.#quorumAt - now < this.#context.rules.heartbeatMs / 2) this.#quorumAt = now;
+    if (this.#quorumCheckAt - now < this.#context.rules.heartbeatMs / 2) this.#quorumCheckAt = now;
   }
 
   /** Postpones the quorum check after this process was stalled, so that queued responses are read first. */
   postponeQuorumCheck(now: MonotonicMs): void {
     const later = after(now, this.#context.rules.heartbeatMs);
-    if (this.#quorumAt < later) this.#quorumAt = later;
+    if (this.#quorumCheckAt < later) this.#quorumCheckAt = later;
   }
 
   /** Sends new entries, and starts a round for new reads. The driver calls it once per event-loop turn. */
   flush(now: MonotonicMs): void {
-    const wantsRound = this.#reads.some(({ round }) => round > this.#round);
-    if (wantsRound && this.#confirmedRound() >= this.#round) this.#beat(now);
+    const needsRound = this.#reads.some(({ round }) => round > this.#round);
+    if (needsRound && this.#confirmedRound() >= this.#round) this.#sendHeartbeats(now);
     for (const peer of this.#peers.values()) this.#replicate(peer);
   }
 
@@ -142,7 +142,7 @@ export class RaftLeader {
     if (voters.some(({ id }) => id === voter.id)) return 'known';
     if (voters.length >= votersMax && !voters.some(({ address }) => address === voter.address)) return 'full';
     if (this.#newcomer !== undefined || !this.#mayChange()) return 'busy';
-    this.#newcomer = { voter, untilMs: after(now, newcomerMs) };
+    this.#newcomer = { voter, untilMs: after(now, catchUpTimeoutMs) };
     this.#refreshPeers(now);
     return undefined;
   }
@@ -157,27 +157,27 @@ export class RaftLeader {
     return undefined;
   }
 
-  onAppendResponse(from: string, answer: AppendAnswer, now: MonotonicMs): void {
-    const peer = this.#hear(from, answer.round, now);
-    if (peer === undefined || answer.index > this.#context.log.last) return;
-    if (!answer.isMatch) {
-      if (peer.differed(answer.previousIndex, answer.index)) this.#replicate(peer);
+  onAppendResponse(from: string, response: AppendResponse, now: MonotonicMs): void {
+    const peer = this.#recordResponse(from, response.round, now);
+    if (peer === undefined || response.index > this.#context.log.last) return;
+    if (!response.isMatch) {
+      if (peer.differed(response.previousIndex, response.index)) this.#replicate(peer);
       return;
     }
-    const isNew = peer.matched(answer.index);
+    const isNew = peer.matched(response.index);
     if (isNew) this.advanceCommit();
     this.#admitNewcomer(peer, now);
     this.#finishTransfer(peer);
     this.#replicate(peer);
   }
 
-  onSnapshotResponse(from: string, answer: SnapshotAnswer, now: MonotonicMs): void {
-    const peer = this.#hear(from, answer.round, now);
-    if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== answer.lastIndex) return;
+  onSnapshotResponse(from: string, response: SnapshotResponse, now: MonotonicMs): void {
+    const peer = this.#recordResponse(from, response.round, now);
+    if (peer?.mode !== 'snapshot' || peer.snapshotIndex !== response.lastIndex) return;
     // Resend the same chunk only if the response is to a later round, which shows that the chunk was lost.
-    if (answer.offset === peer.offset && answer.round <= peer.chunkRound) return;
-    peer.offset = answer.offset;
-    this.#sendSnapshotPart(peer);
+    if (response.offset === peer.offset && response.round <= peer.chunkRound) return;
+    peer.offset = response.offset;
+    this.#sendSnapshotChunk(peer);
   }
 
   /**
@@ -229,7 +229,7 @@ export class RaftLeader {
     for (const { id } of ready) this.#context.effects.readReady(id);
   }
 
-  #hear(from: string, round: number, now: MonotonicMs): FollowerProgress | undefined {
+  #recordResponse(from: string, round: number, now: MonotonicMs): FollowerProgress | undefined {
     const peer = this.#peers.get(from);
     if (peer === undefined || round > this.#round) return undefined;
     peer.heardAt = now;
@@ -245,11 +245,11 @@ export class RaftLeader {
     return this.#majority((peer) => peer.heardAt, now);
   }
 
-  #beat(now: MonotonicMs): void {
+  #sendHeartbeats(now: MonotonicMs): void {
     this.#heartbeatAt = after(now, this.#context.rules.heartbeatMs);
     this.#round += 1;
     for (const peer of this.#peers.values()) {
-      if (peer.mode === 'snapshot') this.#sendSnapshotPart(peer, 'heartbeat');
+      if (peer.mode === 'snapshot') this.#sendSnapshotChunk(peer, 'heartbeat');
       else this.#sendEntries(peer, 0);
     }
     this.#confirmReads();
@@ -294,14 +294,14 @@ export class RaftLeader {
     peer.mode = 'snapshot';
     peer.snapshotIndex = snapshot.index;
     peer.offset = 0;
-    this.#sendSnapshotPart(peer);
+    this.#sendSnapshotChunk(peer);
   }
 
   /**
    * Sends the next snapshot chunk, or as a heartbeat an empty chunk at the end, to which the follower responds with the
    * offset that it needs. Resending real chunks would pile them up on a slow network.
    */
-  #sendSnapshotPart(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
+  #sendSnapshotChunk(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
     const { snapshot, term, rules } = this.#context;
     if (snapshot === undefined) return;
     if (snapshot.index !== peer.snapshotIndex) {
@@ -357,14 +357,14 @@ export class RaftLeader {
   #refreshPeers(now: MonotonicMs): void {
     const { log, self } = this.#context;
     const newcomer = this.#newcomer?.voter;
-    const wanted = new Set([...log.voters, ...(newcomer === undefined ? [] : [newcomer])].map(({ id }) => id));
-    wanted.delete(self);
-    for (const id of this.#peers.keys()) if (!wanted.has(id)) this.#peers.delete(id);
-    for (const id of wanted) {
+    const expected = new Set([...log.voters, ...(newcomer === undefined ? [] : [newcomer])].map(({ id }) => id));
+    expected.delete(self);
+    for (const id of this.#peers.keys()) if (!expected.has(id)) this.#peers.delete(id);
+    for (const id of expected) {
       if (!this.#peers.has(id)) this.#peers.set(id, new FollowerProgress(id, log.last + 1, now));
     }
   }
 }
 
 /** How long a new voter may take to catch up. */
-const newcomerMs = 60_000;
+const catchUpTimeoutMs = 60_000;

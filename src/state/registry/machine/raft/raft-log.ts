@@ -69,8 +69,8 @@ export class RaftLog {
 
   /** Whether `id` is in any voter list that a committed one has not yet replaced. */
   mayStillVote(id: string, commit: number): boolean {
-    return this.#sets.some(({ voters }, place) => {
-      const isReplaced = (this.#sets[place + 1]?.index ?? Number.POSITIVE_INFINITY) <= commit;
+    return this.#sets.some(({ voters }, position) => {
+      const isReplaced = (this.#sets[position + 1]?.index ?? Number.POSITIVE_INFINITY) <= commit;
       return !isReplaced && voters.some((voter) => voter.id === id);
     });
   }

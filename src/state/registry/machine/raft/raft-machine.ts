@@ -2,14 +2,14 @@ import { invariant } from '../../../../base/assert.js';
 import { emptyBytes } from '../../../../base/bytes.js';
 import { after, type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
 import type { Random } from '../../../../base/random.js';
-import { ElectionPatience } from './election-patience.js';
+import { ElectionBackoff } from './election-patience.js';
 import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.js';
 import type { RaftEntry, Voter } from './raft-entry.js';
 import { type FollowerContext, RaftFollower } from './raft-follower.js';
 import { RaftJournal } from './raft-journal.js';
 import { RaftLeader, type VoterChangeRefusal } from './raft-leader.js';
 import type { RaftLog } from './raft-log.js';
-import type { CampaignRequest, RaftMessage, VoteAnswer, VoteRequest } from './raft-message.js';
+import type { CampaignRequest, RaftMessage, VoteResponse, VoteRequest } from './raft-message.js';
 
 /** The role of a voter. A `pre-candidate` checks whether it could win an election, without changing any term. */
 export type RaftRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
@@ -68,13 +68,13 @@ export class RaftMachine {
   readonly self: string;
   readonly #deps: RaftDeps;
   readonly #journal: RaftJournal;
-  readonly #patience = new ElectionPatience();
+  readonly #backoff = new ElectionBackoff();
   #term: number;
   /** Id of the candidate that got this voter's vote in `#term`, or empty. */
   #vote: string;
   #role: RaftRole = 'follower';
   #leader: string | undefined;
-  #leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
+  #leaderSeenAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
   /** When the election timeout expires. A leader ignores it. */
   #electionAt: MonotonicMs;
   #snapshot: RaftSnapshot | undefined;
@@ -99,7 +99,7 @@ export class RaftMachine {
     this.#vote = vote.vote;
     this.#snapshot = snapshot;
     this.#journal = new RaftJournal(deps.effects, snapshot, entries);
-    this.#electionAt = this.#drawElection(now);
+    this.#electionAt = this.#randomElectionDeadline(now);
   }
 
   get #log(): RaftLog {
@@ -162,23 +162,23 @@ export class RaftMachine {
    */
   resume(commit: number, now: MonotonicMs): void {
     this.#journal.commitTo(commit);
-    if (this.#log.voters.length === 1) this.#askVoters(now);
+    if (this.#log.voters.length === 1) this.#startPreVote(now);
   }
 
   /**
-   * Runs the timers. With `isBeat`, a leader sends its heartbeat now; a driver that passes it every `heartbeatMs` need
+   * Runs the timers. With `isHeartbeat`, a leader sends its heartbeat now; a driver that passes it every `heartbeatMs` need
    * not wake a leader at `wakeAt`.
    */
-  tick(now: MonotonicMs, isBeat = false): void {
+  tick(now: MonotonicMs, isHeartbeat = false): void {
     const { heartbeatMs, electionMs } = this.#deps.rules;
     // This process was stalled. Postpone the timeouts, so that queued messages are read first.
     if (now - this.wakeAt > electionMs / 2) {
       this.#electionAt = after(now, heartbeatMs);
       this.#leading?.postponeQuorumCheck(now);
     }
-    if (isBeat) this.#leading?.makeHeartbeatDue(now);
+    if (isHeartbeat) this.#leading?.makeHeartbeatDue(now);
     if (this.#leading !== undefined) this.#leading.tick(now);
-    else if (now >= this.#electionAt) this.#askVoters(now);
+    else if (now >= this.#electionAt) this.#startPreVote(now);
   }
 
   /**
@@ -187,8 +187,8 @@ export class RaftMachine {
    */
   suspectLeader(now: MonotonicMs): void {
     if (this.#role !== 'follower') return;
-    this.#leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
-    this.#electionAt = toMonotonicMs(Math.min(this.#electionAt, this.#drawElection(now, 4)));
+    this.#leaderSeenAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
+    this.#electionAt = toMonotonicMs(Math.min(this.#electionAt, this.#randomElectionDeadline(now, 4)));
   }
 
   /**
@@ -242,14 +242,14 @@ export class RaftMachine {
   }
 
   /**
-   * Adopts a snapshot of this voter's own state, and drops the synced entries that it covers. The last `keptEntries`
+   * Adopts a snapshot of this voter's own state, and drops the synced entries that it covers. The last `retainedEntries`
    * are retained for followers that are slightly behind.
    */
-  compact(snapshot: RaftSnapshot, keptEntries: number): void {
+  compact(snapshot: RaftSnapshot, retainedEntries: number): void {
     invariant(snapshot.index <= this.commit, 'only committed entries in a snapshot');
     if (snapshot.index <= (this.#snapshot?.index ?? 0)) return;
     this.#snapshot = snapshot;
-    this.#log.compact(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - keptEntries));
+    this.#log.compact(Math.max(this.#log.start, Math.min(snapshot.index, this.#journal.stored) - retainedEntries));
   }
 
   /** Called by the driver when the oldest pending `saveVote` is synced. */
@@ -260,7 +260,7 @@ export class RaftMachine {
     const held = this.#held;
     this.#held = [];
     for (const [to, message] of held) this.#deps.effects.send(to, message);
-    if (this.#role === 'candidate' && this.#vote === this.self) this.#count(this.self, now);
+    if (this.#role === 'candidate' && this.#vote === this.self) this.#countVote(this.self, now);
   }
 
   /**
@@ -288,21 +288,21 @@ export class RaftMachine {
       return;
     }
     const isPreVote = message.kind === 'vote-answer' && message.isPreVote && message.isGranted;
-    if (message.term > this.#term && !isPreVote) this.#follow(message.term, undefined, now);
-    if (message.term < this.#term) this.#answerOld(from, message);
+    if (message.term > this.#term && !isPreVote) this.#becomeFollower(message.term, undefined, now);
+    if (message.term < this.#term) this.#rejectStaleLeader(from, message);
     else this.#onMessage(from, message, now);
   }
 
   #onMessage(from: string, message: Exclude<RaftMessage, VoteRequest>, now: MonotonicMs): void {
     switch (message.kind) {
       case 'vote-answer':
-        this.#onVoteAnswer(from, message, now);
+        this.#onVoteResponse(from, message, now);
         return;
       case 'append':
-        if (this.#hearLeader(from, now) && this.#following?.onAppend(message) === false) this.refused += 1;
+        if (this.#acceptLeader(from, now) && this.#following?.onAppend(message) === false) this.refused += 1;
         return;
       case 'snapshot':
-        if (this.#hearLeader(from, now)) this.#following?.onSnapshot(message);
+        if (this.#acceptLeader(from, now)) this.#following?.onSnapshot(message);
         return;
       case 'append-answer':
         this.#leading?.onAppendResponse(from, message, now);
@@ -317,7 +317,7 @@ export class RaftMachine {
   }
 
   /** Rejects a request from the leader of an earlier term, so that it learns of the current one. */
-  #answerOld(from: string, message: RaftMessage): void {
+  #rejectStaleLeader(from: string, message: RaftMessage): void {
     if (message.kind !== 'append' && message.kind !== 'snapshot') return;
     const { round } = message;
     this.#send(from, { kind: 'append-answer', term: this.#term, isMatch: false, index: 0, previousIndex: 0, round });
@@ -326,24 +326,24 @@ export class RaftMachine {
   #onVote(from: string, request: VoteRequest, now: MonotonicMs): void {
     const { isPreVote, isTransfer } = request;
     // A voter that was partitioned must not depose a healthy leader.
-    if (this.#hearsLeader(now) && !isTransfer && request.term > this.#term) return;
+    if (this.#hasLiveLeader(now) && !isTransfer && request.term > this.#term) return;
     if (isPreVote) return this.#onPreVote(from, request, now);
-    if (request.term > this.#term) this.#follow(request.term, undefined, now);
+    if (request.term > this.#term) this.#becomeFollower(request.term, undefined, now);
     const isFree = this.#vote === from || (this.#vote === '' && this.#leader === undefined);
-    const isGranted = request.term === this.#term && isFree && this.#isAsGood(request);
+    const isGranted = request.term === this.#term && isFree && this.#isUpToDate(request);
     if (isGranted) {
       if (this.#vote !== from) this.#voteFor(from, this.#term, now);
-      this.#electionAt = this.#drawElection(now);
+      this.#electionAt = this.#randomElectionDeadline(now);
     }
     this.#send(from, { kind: 'vote-answer', term: this.#term, isPreVote, isGranted });
   }
 
   #onPreVote(from: string, request: VoteRequest, now: MonotonicMs): void {
     // Repeat this voter's own request, which the others may have ignored while they still had a leader.
-    if (this.#goesBefore(from, request, now)) {
+    if (this.#hasPrecedence(from, request, now)) {
       return this.#requestVotes({ term: request.term, isPreVote: true, isTransfer: false });
     }
-    const isGranted = request.term > this.#term && this.#isAsGood(request);
+    const isGranted = request.term > this.#term && this.#isUpToDate(request);
     const term = isGranted ? request.term : this.#term;
     this.#send(from, { kind: 'vote-answer', term, isPreVote: true, isGranted });
   }
@@ -352,30 +352,30 @@ export class RaftMachine {
    * Whether this pre-candidate has precedence over the sender, by its lower id. Two pre-candidates with equal logs
    * would grant each other's pre-votes and split the vote. Random timeouts prevent that only while messages are fast.
    */
-  #goesBefore(from: string, { term, lastTerm, lastIndex }: VoteRequest, now: MonotonicMs): boolean {
+  #hasPrecedence(from: string, { term, lastTerm, lastIndex }: VoteRequest, now: MonotonicMs): boolean {
     const isEqual = term === this.#term + 1 && lastTerm === this.#log.lastTerm && lastIndex === this.#log.last;
     const isEarly = now - this.#preCandidateSince < precedenceElections * this.#deps.rules.electionMs;
     return this.#role === 'pre-candidate' && isEqual && isEarly && this.self < from;
   }
 
-  #hearsLeader(now: MonotonicMs): boolean {
-    const heard = this.#leader !== undefined && now - this.#leaderHeardAt < this.#deps.rules.electionMs;
-    return this.#role === 'leader' || heard;
+  #hasLiveLeader(now: MonotonicMs): boolean {
+    const isRecent = this.#leader !== undefined && now - this.#leaderSeenAt < this.#deps.rules.electionMs;
+    return this.#role === 'leader' || isRecent;
   }
 
   /** Whether the candidate's log is at least as up to date as this one. If not, it may be missing committed entries. */
-  #isAsGood({ lastTerm, lastIndex }: VoteRequest): boolean {
+  #isUpToDate({ lastTerm, lastIndex }: VoteRequest): boolean {
     const { log } = this.#journal;
     return lastTerm > log.lastTerm || (lastTerm === log.lastTerm && lastIndex >= log.last);
   }
 
-  #onVoteAnswer(from: string, answer: VoteAnswer, now: MonotonicMs): void {
-    if (!answer.isGranted) return;
+  #onVoteResponse(from: string, response: VoteResponse, now: MonotonicMs): void {
+    if (!response.isGranted) return;
     // No request is sent before the vote is synced, so an earlier response is stale, as can happen after a restore.
-    const isWanted = answer.isPreVote
-      ? this.#role === 'pre-candidate' && answer.term === this.#term + 1
+    const isExpected = response.isPreVote
+      ? this.#role === 'pre-candidate' && response.term === this.#term + 1
       : this.#role === 'candidate' && this.#unsavedVotes === 0;
-    if (isWanted) this.#count(from, now);
+    if (isExpected) this.#countVote(from, now);
   }
 
   #onCampaign(from: string, _request: CampaignRequest, now: MonotonicMs): void {
@@ -383,23 +383,23 @@ export class RaftMachine {
   }
 
   /** Starts a pre-vote, which checks whether an election would succeed. */
-  #askVoters(now: MonotonicMs): void {
+  #startPreVote(now: MonotonicMs): void {
     // A pre-vote is harmless, so retry soon. A voter recently in contact with the old leader ignores the first one.
-    this.#electionAt = this.#drawElection(now, 4);
+    this.#electionAt = this.#randomElectionDeadline(now, 4);
     // Wait while this voter's vote is being synced, because nobody can have responded to it yet.
     if (!this.#mayLead() || this.#votedAt !== undefined) return;
     if (this.#role !== 'pre-candidate') this.#preCandidateSince = now;
-    this.#change('pre-candidate', undefined);
+    this.#setRole('pre-candidate', undefined);
     this.#votes = new Set();
     this.#requestVotes({ term: this.#term + 1, isPreVote: true, isTransfer: false });
-    this.#count(this.self, now);
+    this.#countVote(this.self, now);
   }
 
   #campaign(now: MonotonicMs, isTransfer: boolean): void {
     this.#votes = new Set();
     this.#voteFor(this.self, this.#term + 1, now);
-    this.#electionAt = this.#drawElection(now, 2);
-    this.#change('candidate', undefined);
+    this.#electionAt = this.#randomElectionDeadline(now, 2);
+    this.#setRole('candidate', undefined);
     this.#requestVotes({ term: this.#term, isPreVote: false, isTransfer });
   }
 
@@ -410,16 +410,16 @@ export class RaftMachine {
     }
   }
 
-  #count(from: string, now: MonotonicMs): void {
+  #countVote(from: string, now: MonotonicMs): void {
     this.#votes.add(from);
     const { voters } = this.#log;
     const granted = voters.filter(({ id }) => this.#votes.has(id)).length;
     if (granted <= voters.length / 2) return;
     if (this.#role === 'pre-candidate') this.#campaign(now, false);
-    else this.#lead(now);
+    else this.#becomeLeader(now);
   }
 
-  #lead(now: MonotonicMs): void {
+  #becomeLeader(now: MonotonicMs): void {
     invariant(this.#role === 'candidate', 'that only a candidate becomes the leader');
     invariant(this.#vote === this.self && this.#unsavedVotes === 0, 'a synced vote of a new leader for itself');
     this.#role = 'leader';
@@ -444,7 +444,7 @@ export class RaftMachine {
       },
       send: (to, message) => this.#send(to, message),
       append: (kind, data) => this.#append(kind, data),
-      stepDown: (now) => this.#follow(this.#term, undefined, now),
+      stepDown: (now) => this.#becomeFollower(this.#term, undefined, now),
     };
   }
 
@@ -452,14 +452,14 @@ export class RaftMachine {
    * Records a message from the leader, and resets the election timeout. Returns false for a second leader in the same
    * term, which correct voters never produce.
    */
-  #hearLeader(from: string, now: MonotonicMs): boolean {
+  #acceptLeader(from: string, now: MonotonicMs): boolean {
     if (this.#role === 'leader' || (this.#leader !== undefined && this.#leader !== from)) {
       this.refused += 1;
       return false;
     }
-    if (this.#leader === undefined) this.#follow(this.#term, from, now);
-    this.#leaderHeardAt = now;
-    this.#electionAt = this.#drawElection(now);
+    if (this.#leader === undefined) this.#becomeFollower(this.#term, from, now);
+    this.#leaderSeenAt = now;
+    this.#electionAt = this.#randomElectionDeadline(now);
     return true;
   }
 
@@ -478,18 +478,18 @@ export class RaftMachine {
   #leaveIfRemoved(now: MonotonicMs): void {
     if (this.#leading !== undefined && !this.#isVoter() && this.#log.votersIndex <= this.#journal.commit) {
       this.#leading.flush(now);
-      this.#follow(this.#term, undefined, now);
+      this.#becomeFollower(this.#term, undefined, now);
     }
   }
 
-  #follow(term: number, leader: string | undefined, now: MonotonicMs): void {
+  #becomeFollower(term: number, leader: string | undefined, now: MonotonicMs): void {
     if (term > this.#term) this.#setVote(term, '');
     this.#leading = undefined;
-    this.#electionAt = this.#drawElection(now);
-    this.#change('follower', leader);
+    this.#electionAt = this.#randomElectionDeadline(now);
+    this.#setRole('follower', leader);
   }
 
-  #change(role: RaftRole, leader: string | undefined): void {
+  #setRole(role: RaftRole, leader: string | undefined): void {
     invariant(this.#leading === undefined, 'that a leader steps down before it takes another role');
     this.#role = role;
     this.#leader = leader;
@@ -515,7 +515,7 @@ export class RaftMachine {
   #setVote(term: number, vote: string): void {
     invariant(term >= this.#term, 'a term that never decreases');
     invariant(term > this.#term || this.#vote === '', 'one vote in each term');
-    if (term > this.#term) this.#patience.termBegan(this.commit);
+    if (term > this.#term) this.#backoff.termBegan(this.commit);
     this.#term = term;
     this.#vote = vote;
     this.#unsavedVotes += 1;
@@ -543,8 +543,8 @@ export class RaftMachine {
    * Returns a random election deadline, one to two timeouts from now. The timeout includes the backoff, and is divided
    * by `divisor`.
    */
-  #drawElection(now: MonotonicMs, divisor = 1): MonotonicMs {
-    const baseMs = (this.#deps.rules.electionMs * this.#patience.factor(this.commit)) / divisor;
+  #randomElectionDeadline(now: MonotonicMs, divisor = 1): MonotonicMs {
+    const baseMs = (this.#deps.rules.electionMs * this.#backoff.factor(this.commit)) / divisor;
     return after(now, baseMs + this.#deps.random.below(Math.max(1, Math.ceil(baseMs))));
   }
 }

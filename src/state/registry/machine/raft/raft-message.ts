@@ -17,7 +17,7 @@ export interface VoteRequest {
  * The response to a `VoteRequest`. A granted pre-vote carries the term of its request, and every other response that of
  * the voter.
  */
-export interface VoteAnswer {
+export interface VoteResponse {
   readonly kind: 'vote-answer';
   readonly term: number;
   readonly isPreVote: boolean;
@@ -41,7 +41,7 @@ export interface AppendRequest {
 }
 
 /** The response to `append`, and to `snapshot` once the follower has all that the snapshot covers. */
-export interface AppendAnswer {
+export interface AppendResponse {
   readonly kind: 'append-answer';
   readonly term: number;
   readonly isMatch: boolean;
@@ -53,7 +53,7 @@ export interface AppendAnswer {
 }
 
 /** InstallSnapshot: one chunk of a snapshot, for a follower that needs entries that the leader has compacted. */
-export interface SnapshotPart {
+export interface SnapshotChunk {
   readonly kind: 'snapshot';
   readonly term: number;
   readonly lastIndex: number;
@@ -66,7 +66,7 @@ export interface SnapshotPart {
 }
 
 /** Requests the next chunk of a snapshot. */
-export interface SnapshotAnswer {
+export interface SnapshotResponse {
   readonly kind: 'snapshot-answer';
   readonly term: number;
   readonly lastIndex: number;
@@ -84,11 +84,11 @@ export interface CampaignRequest {
 /** Any message between voters. */
 export type RaftMessage =
   | VoteRequest
-  | VoteAnswer
+  | VoteResponse
   | AppendRequest
-  | AppendAnswer
-  | SnapshotPart
-  | SnapshotAnswer
+  | AppendResponse
+  | SnapshotChunk
+  | SnapshotResponse
   | CampaignRequest;
 
 /**
@@ -144,7 +144,7 @@ function writeBody(writer: ByteWriter, message: RaftMessage): void {
       writer.varint(message.round);
       return;
     case 'snapshot':
-      writeSnapshotPart(writer, message);
+      writeSnapshotChunk(writer, message);
       return;
     case 'snapshot-answer':
       writer.varint(message.lastIndex);
@@ -155,14 +155,14 @@ function writeBody(writer: ByteWriter, message: RaftMessage): void {
   }
 }
 
-function writeSnapshotPart(writer: ByteWriter, part: SnapshotPart): void {
-  writer.varint(part.lastIndex);
-  writer.varint(part.lastTerm);
-  writeVoters(writer, part.voters);
-  writer.varint(part.offset);
-  writer.varint(part.totalBytes);
-  writer.varint(part.round);
-  writer.bytes(part.bytes);
+function writeSnapshotChunk(writer: ByteWriter, chunk: SnapshotChunk): void {
+  writer.varint(chunk.lastIndex);
+  writer.varint(chunk.lastTerm);
+  writeVoters(writer, chunk.voters);
+  writer.varint(chunk.offset);
+  writer.varint(chunk.totalBytes);
+  writer.varint(chunk.round);
+  writer.bytes(chunk.bytes);
 }
 
 /**
@@ -206,7 +206,7 @@ function readBody(reader: ByteReader, kind: RaftMessage['kind'], term: number): 
       };
     }
     case 'snapshot':
-      return readSnapshotPart(reader, term);
+      return readSnapshotChunk(reader, term);
     case 'snapshot-answer':
       return { kind, term, lastIndex: reader.varint(), offset: reader.varint(), round: reader.varint() };
     default:
@@ -229,7 +229,7 @@ function readAppend(reader: ByteReader, term: number): AppendRequest | undefined
   return { kind: 'append', term, previousIndex, previousTerm, commit, round, entries };
 }
 
-function readSnapshotPart(reader: ByteReader, term: number): SnapshotPart {
+function readSnapshotChunk(reader: ByteReader, term: number): SnapshotChunk {
   const lastIndex = reader.varint();
   const lastTerm = reader.varint();
   const voters = readVoters(reader);

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import {
   PacketSplitter,
   readMultiResult,
-  readTexts,
+  readStrings,
   writePacket,
 } from '../../../../../src/state/registry/external/zookeeper/zookeeper-wire.js';
 
@@ -17,14 +17,14 @@ describe('ZooKeeper packets', () => {
         const splitter = new PacketSplitter();
         const packets = [];
         for (let at = 0; at < bytes.length; at += step) packets.push(...splitter.add(bytes.subarray(at, at + step)));
-        assert.deepEqual(packets.map(readTexts), lists);
+        assert.deepEqual(packets.map(readStrings), lists);
       },
     );
     fc.assert(property, { seed: 1 });
   });
 
   it('are rejected if they declare more data than they contain, or come from another kind of server', () => {
-    assert.throws(() => new PacketSplitter().add(writePacket([0x7fff_ffff, 'a'])).map(readTexts), RangeError);
+    assert.throws(() => new PacketSplitter().add(writePacket([0x7fff_ffff, 'a'])).map(readStrings), RangeError);
     assert.throws(() => new PacketSplitter().add(Buffer.from('HTTP/1.1 400')), /not a ZooKeeper/);
   });
 
