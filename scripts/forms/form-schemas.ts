@@ -14,7 +14,7 @@ import {
 import { descriptionOf, defaultOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
 import { tokenPermissions } from '../../src/node/logins/stored-token.js';
-import { bridgeEnds } from '../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../src/features/bridges/bridge-ends.js';
 import { bridgeFieldsOf } from '../../src/features/bridges/options.js';
 import { tenantKinds } from '../../src/state/resources/tenant-documents.js';
 import type { DeclaredKinds, FormSchema, Variant } from '../../web/forms/form-schema.js';
@@ -158,7 +158,7 @@ export async function createFormSchemas(): Promise<DeclaredKinds> {
     return schema;
   };
   for (const [kind, { fields: own }] of kinds) writeKind(kind, own, kind);
-  const variants = Object.entries(bridgeEnds).map(([type, { schemes, tlsSchemes }]): Variant => {
+  const variants = Object.entries(builtInConnectors).map(([type, { schemes, tlsSchemes }]): Variant => {
     const schema = writeKind('bridge', bridgeFieldsOf(type), `bridge-${type}`);
     return { type, schemes: [...schemes, ...tlsSchemes], schema };
   });

@@ -6,7 +6,7 @@ import { connectGuest } from '../node/guests/connect-guest.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../node/node-environment.js';
 import { failure, type Finding } from '../features/operations/finding.js';
-import { checkDataFolder, judgeMachine, readMachineFacts } from '../features/operations/machine-checks.js';
+import { checkDataDirectory, judgeMachine, readMachineInfo } from '../features/operations/machine-checks.js';
 import {
   checkAdvertised,
   checkPort,
@@ -54,8 +54,8 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
     connect: (address) => connectGuest({ addresses: [address], ...security, timeoutMs: 5000 }),
   };
   yield describeVersion();
-  yield* judgeMachine(await readMachineFacts());
-  if (data !== undefined) yield* await checkDataFolder(data);
+  yield* judgeMachine(await readMachineInfo());
+  if (data !== undefined) yield* await checkDataDirectory(data);
   const length = listen?.port === 0 ? 1 : countProcesses(processes);
   const links = listen === undefined ? [] : Array.from({ length }, (_, at) => ({ ...listen, port: listen.port + at }));
   const running = await findOwnNode(deps, listen, config.node.name);

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { ClusterError } from '../base/errors.js';
 import { withoutUndefined } from '../base/option-checks.js';
 import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
-import { findListenerPlace, listenerForms } from '../features/broker/listener-options.js';
+import { findListenerAddress, listenerForms } from '../features/broker/listener-options.js';
 import type { Resolved } from '../config/field.js';
 import type { MqttBrokerOptions, MqttListener } from '../features/broker/options.js';
 import type { commandFields } from './config-fields.js';
@@ -67,7 +67,7 @@ function replaceListeners(urls: readonly string[], { from, written, warn }: Mqtt
 }
 
 function isSamePlace(url: string, other: string): boolean {
-  return isDeepStrictEqual(findListenerPlace(url), findListenerPlace(other));
+  return isDeepStrictEqual(findListenerAddress(url), findListenerAddress(other));
 }
 
 /** Adds the logins that the JetLinks and ThingsBoard protocols need. */
@@ -96,6 +96,6 @@ function check(options: MqttBrokerOptions, where: string): void {
 
 function toUrls(value: string, from: string): readonly string[] {
   const urls = value.split(',').map((url) => url.trim());
-  if (urls.every((url) => findListenerPlace(url) !== undefined)) return urls;
+  if (urls.every((url) => findListenerAddress(url) !== undefined)) return urls;
   throw new ClusterError('invalid-options', `${from} is ${JSON.stringify(value)}; expected ${listenerForms}`);
 }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readField } from '../../src/base/errors.js';
-import { hubQuestionsContract } from '../../src/features/edge/edge-contract.js';
+import { hubRequestsContract } from '../../src/features/edge/edge-contract.js';
 import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { placementOf } from '../../src/state/placement/feature.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
@@ -69,7 +69,7 @@ describe(`desired state in a cluster with a node of ${earlyRelease}`, function m
     const old = await loadPackage(buildRelease(earlyRelease));
     const hub = await start(old, 'center', { key: 'the key of the cluster', accounts });
     const options = { seeds: [], data: folder, edge: { hub: [hub.address], key } };
-    const client = (await start(await loadSources(todayFolder), 'hall', options)).rpc.client(hubQuestionsContract);
+    const client = (await start(await loadSources(todayFolder), 'hall', options)).rpc.client(hubRequestsContract);
     const ask = (question: 'wanted' | 'firmware'): Promise<unknown> =>
       client[question]({ device: 'p/a' }).catch((error: unknown) => readField(error, 'code'));
     await eventually('the edge has its hub', async () => (await ask('wanted')) !== 'unavailable');

@@ -5,7 +5,7 @@ import { checkEncrypted } from '../../src/cli/login/console-client.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { packageVersion } from '../../src/base/version.js';
 import { findColumns } from '../../src/features/devices/commands/device-columns.js';
-import { questionNames } from '../../src/features/devices/gateway/json-questions.js';
+import { requestNames } from '../../src/features/devices/gateway/json-questions.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -32,7 +32,7 @@ describe('a pre-provisioned device token', () => {
 
 describe('a device with the JSON topics', () => {
   it('has no request for the values that it has reported', () => {
-    assert.deepEqual([...questionNames].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
+    assert.deepEqual([...requestNames].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
   });
 });
 

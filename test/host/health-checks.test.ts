@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { bytesToText } from '../../src/base/text.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { operate } from '../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../src/features/operations/operations-contract.js';
 import { healthOf, type HealthCheck, healthChecks } from '../../src/host/concerns.js';
 import { GrowingBacklogs } from '../../src/host/growing-backlogs.js';
 import { hostOf } from '../../src/host/host-of.js';
@@ -338,7 +338,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     for (const name of three) await restart(cluster, name);
     await see(cluster, /option registry.*but the registry has a:7700\./);
     for (const name of ['b', 'c']) {
-      await cluster.settle(operate(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
+      await cluster.settle(invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
     }
     await untilHealthy(cluster);
     await restart(cluster, 'c', withCopies(['a', 'c', 'replaced']));

@@ -45,7 +45,7 @@ const bridgeMetrics = {
  * Exports the metrics of a bridge until the returned function is called. The counts of a queue are gauges, because they
  * move with the queue to other nodes.
  */
-export function showBridge({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
+export function exportBridgeMetrics({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
   let shown = new Map<string, GaugeReading>();
   const show = (all: readonly GaugeReading[]): void => {
     const next = new Map(all.map((series) => [JSON.stringify([series.name, series.labels]), series]));

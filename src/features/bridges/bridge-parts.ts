@@ -82,7 +82,7 @@ export interface QueueState {
 }
 
 /** The responses of all nodes to a query for the queues of one bridge. */
-export interface QueueAnswers {
+export interface QueueResponses {
   /** True if a node has confirmed that the bridge sends to the given server (`place`). */
   readonly isSender: boolean;
   readonly states: readonly QueueState[];
@@ -93,7 +93,7 @@ export interface QueueAnswers {
 export interface OtherBridges {
   /** Lists the bridges that may send to `place`: those known to do so, and those whose file this node does not have. */
   names(place: string): readonly string[];
-  queues(bridge: string, place: string): Promise<QueueAnswers>;
+  queues(bridge: string, place: string): Promise<QueueResponses>;
   retained(
     bridge: string,
     queue: QueueState,

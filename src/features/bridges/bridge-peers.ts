@@ -1,4 +1,4 @@
-import type { FoundRetained, OtherBridges, QueueAnswers, QueueState, Receipt } from './bridge-parts.js';
+import type { FoundRetained, OtherBridges, QueueResponses, QueueState, Receipt } from './bridge-parts.js';
 import { joinReports, type NodeReport } from './bridge-reports.js';
 import type { SentState } from './part-runner.js';
 import type { RunningBridge } from './running-bridge.js';
@@ -27,7 +27,7 @@ export interface SentMessage {
   readonly isKept?: true | undefined;
 }
 
-interface RetainedQuestion {
+interface RetainedQuery {
   readonly part: number;
   readonly filters: readonly string[];
 }
@@ -48,7 +48,7 @@ const peersContract = defineService('scalebus.bridge-peers', {
     // An earlier release has neither `queues` nor `retained`. `queues` returns `undefined` unless the bridge sends to
     // the given server (`place`).
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
-    retained: call<RetainedQuestion, FoundRetained | undefined>({ idempotent: true }),
+    retained: call<RetainedQuery, FoundRetained | undefined>({ idempotent: true }),
     // `flush` and `awaitSent` are only for the bridges of features, which an earlier release does not run. Their input
     // is the timeout.
     flush: call<number, boolean>({ idempotent: true }),
@@ -62,7 +62,7 @@ const peersContract = defineService('scalebus.bridge-peers', {
 const sendOptionNames = new Set(['id', 'key', 'headers']);
 
 /** Validates a message and passes it to a bridge on this node. */
-export function sendHere({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
+export function sendLocally({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
   checkOptionNames(options, sendOptionNames, 'send');
   // The id is stored as a header.
   checkAppendOptions({ ...options, topic, headers: { ...options.headers, 'scalebus-id': '' } });
@@ -73,9 +73,9 @@ function sendsTo({ file }: RunningBridge, place: string): boolean {
   return file.place === place && file.forwards.length > 0;
 }
 
-async function readRetainedHere(
+async function readLocalRetained(
   { runners, file }: RunningBridge,
-  { part, filters }: RetainedQuestion,
+  { part, filters }: RetainedQuery,
   signal: AbortSignal,
 ): Promise<FoundRetained | undefined> {
   const runner = runners.get(part);
@@ -89,14 +89,14 @@ async function readRetainedHere(
 export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
   readonly #client;
-  readonly #offered = new Map<string, RunningBridge>();
+  readonly #localBridges = new Map<string, RunningBridge>();
 
   constructor({ rpc }: HostNode) {
     this.#rpc = rpc;
     this.#client = rpc.client(peersContract);
   }
 
-  /** True if any node runs bridges of a release that does not support `EndState`. */
+  /** True if any node runs bridges of a release that does not support `ConnectorState`. */
   get hasEarlierRelease(): boolean {
     return findMissingCapability(this.#rpc.instances(peersContract.name), byMethod('awaitPassing')).length > 0;
   }
@@ -118,11 +118,11 @@ export class BridgePeers implements OtherBridges {
         report: () => bridge.report(),
         command: run,
         skip: () => run('skip'),
-        send: (message) => sendHere(bridge, message),
+        send: (message) => sendLocally(bridge, message),
         receipts: (receipts) => bridge.intake.onReceipts(receipts),
         queues: (place) =>
           sendsTo(bridge, place) ? Array.from(bridge.runners.values(), (runner) => runner.queueState()) : undefined,
-        retained: (question, { signal }) => readRetainedHere(bridge, question, signal),
+        retained: (query, { signal }) => readLocalRetained(bridge, query, signal),
         flush: (waitMs) => bridge.intake.flush(waitMs),
         awaitSent: (waitMs) =>
           Promise.all(
@@ -133,29 +133,33 @@ export class BridgePeers implements OtherBridges {
       },
       { id: bridge.file.name },
     );
-    this.#offered.set(bridge.file.name, bridge);
+    this.#localBridges.set(bridge.file.name, bridge);
     return () => {
-      this.#offered.delete(bridge.file.name);
+      this.#localBridges.delete(bridge.file.name);
       registration.stop();
     };
   }
 
   names(place: string): readonly string[] {
     return [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))].filter((name) => {
-      const here = this.#offered.get(name);
+      const here = this.#localBridges.get(name);
       return here === undefined || sendsTo(here, place);
     });
   }
 
-  async queues(name: string, place: string): Promise<QueueAnswers> {
-    const answers = await Promise.allSettled(
+  async queues(name: string, place: string): Promise<QueueResponses> {
+    const responses = await Promise.allSettled(
       this.#rpc
         .instances(peersContract)
         .filter(({ id }) => id === name)
         .map(({ node }) => this.#client.queues(place, { node, instanceId: name, timeoutMs: 2000 })),
     );
-    const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' && answer.value ? [answer.value] : []));
-    const errors = answers.flatMap((answer): unknown[] => (answer.status === 'rejected' ? [answer.reason] : []));
+    const lists = responses.flatMap((response) =>
+      response.status === 'fulfilled' && response.value ? [response.value] : [],
+    );
+    const errors = responses.flatMap((response): unknown[] =>
+      response.status === 'rejected' ? [response.reason] : [],
+    );
     return { isSender: lists.length > 0, states: lists.flat(), errors };
   }
 
@@ -182,12 +186,12 @@ export class BridgePeers implements OtherBridges {
 
   /** If a node does not respond, its parts are missing and the bridge is `away`. */
   async info(name: string): Promise<BridgeInfo> {
-    const answers = await Promise.allSettled(
+    const responses = await Promise.allSettled(
       this.#nodesOf(name).map((node) => this.#client.report(undefined, { node, instanceId: name, timeoutMs: 2000 })),
     );
     return joinReports(
       name,
-      answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])),
+      responses.flatMap((response) => (response.status === 'fulfilled' ? [response.value] : [])),
     );
   }
 
@@ -200,15 +204,17 @@ export class BridgePeers implements OtherBridges {
     const options = { instanceId: name, timeoutMs: waitMs + 3000 };
     const flushes = await Promise.allSettled(nodes.map((node) => this.#client.flush(waitMs, { ...options, node })));
     const isQueued = flushes.every((flush) => flush.status === 'fulfilled' && flush.value);
-    const answering = nodes.filter((_, index) => flushes[index]?.status === 'fulfilled');
+    const responsive = nodes.filter((_, index) => flushes[index]?.status === 'fulfilled');
     const current = new Set(nodesOf(this.#rpc, peersContract, 'awaitPassing'));
-    const ask = async (node: string): Promise<readonly SentState[]> => {
+    const awaitNode = async (node: string): Promise<readonly SentState[]> => {
       if (current.has(node)) return this.#client.awaitPassing(waitMs, { ...options, node });
       const times = await this.#client.awaitSent(waitMs, { ...options, node });
       return times.map((untilMs) => ({ untilMs, waitingKeys: [] }));
     };
-    const answers = await Promise.allSettled(answering.map(ask));
-    const states = answers.flatMap((one) => (one.status === 'fulfilled' ? one.value : { untilMs: 0, waitingKeys: [] }));
+    const responses = await Promise.allSettled(responsive.map(awaitNode));
+    const states = responses.flatMap((one) =>
+      one.status === 'fulfilled' ? one.value : { untilMs: 0, waitingKeys: [] },
+    );
     return {
       untilMs: isQueued && states.length > 0 ? Math.min(...states.map(({ untilMs }) => untilMs)) : 0,
       waitingKeys: states.flatMap(({ waitingKeys }) => waitingKeys),

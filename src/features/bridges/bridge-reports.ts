@@ -1,4 +1,4 @@
-import { noProgress } from './machine/progress.js';
+import { initialProgress } from './machine/progress.js';
 import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.js';
 
 /** A bridge as one node sees it. */
@@ -30,17 +30,17 @@ export function joinReports(name: string, reports: readonly NodeReport[]): Bridg
   const worst = worstFirst.find((state) => parts.some((part) => part.state === state));
   const counters = parts.map((part) => part.counters);
   const state = worst === undefined || present.size < first.count ? 'away' : worst;
-  const trouble = parts.find((part) => part.trouble !== undefined)?.trouble;
+  const writeError = parts.find((part) => part.trouble !== undefined)?.trouble;
   return {
     name,
     type: first.type,
     state,
     ready: state !== 'away' && parts.every(isReady),
-    ...(trouble === undefined ? {} : { trouble }),
+    ...(writeError === undefined ? {} : { trouble: writeError }),
     counters: {
       ...addUp({ taken: 0, delivered: 0, waiting: 0, inFlight: 0, repeated: 0 }, counters),
       dropped: addUp(
-        noProgress.dropped,
+        initialProgress.dropped,
         counters.map(({ dropped }) => dropped),
       ),
     },

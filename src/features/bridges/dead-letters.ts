@@ -8,7 +8,7 @@ import type { BridgeParts } from './bridge-parts.js';
 import { QueueWriter } from './queue-writer.js';
 
 const reasonHeader = 'dead-letter-reason';
-const cutHeadersBytesMax = 32 * 1024;
+const truncatedHeadersBytesMax = 32 * 1024;
 
 /** The dead-letter stream of one part of a bridge. The stream is created when the first letter is added. */
 export class DeadLetters {
@@ -49,7 +49,7 @@ export class DeadLetters {
       await write({ ...letter.headers, [reasonHeader]: reason });
     } catch (error) {
       if (readField(error, 'code') !== 'too-large') throw error;
-      await write({ ...cutHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` });
+      await write({ ...truncateHeaders(letter.headers), [reasonHeader]: `${reason}; some headers are not kept` });
     }
     log.warn('a bridge has given up a message; it is in the dead letters', {
       bridge,
@@ -92,14 +92,14 @@ export class DeadLetters {
  * Drops headers to make space for the reason. The bridge's route and loop marks always stay, because a replay needs
  * them.
  */
-function cutHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
-  let space = cutHeadersBytesMax;
-  const kept = Object.entries(headers).filter(([name, value]) => {
+function truncateHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
+  let space = truncatedHeadersBytesMax;
+  const remaining = Object.entries(headers).filter(([name, value]) => {
     if (name === routeHeader || name === viaHeader) return true;
     const size = textToBytes(name + value).length;
     if (size > space) return false;
     space -= size;
     return true;
   });
-  return Object.fromEntries(kept);
+  return Object.fromEntries(remaining);
 }

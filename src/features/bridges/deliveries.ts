@@ -4,15 +4,15 @@ import { endsInTime, within } from '../../base/time/waiting.js';
 import type { BridgeParts, Receipt } from './bridge-parts.js';
 
 /** Timeout for fetching the server's error, which is added to the error of a late message. */
-const askMs = 500;
+const errorQueryTimeoutMs = 500;
 /** How long the fetched error is cached. Many messages time out together, and share one query. */
-const freshMs = 1000;
+const errorCacheMs = 1000;
 
 /** Tracks the messages of this node whose senders are waiting for delivery (`ack: delivered`). */
 export class Deliveries {
   readonly #parts: BridgeParts;
   readonly #awaited = new Map<string, Pending>();
-  #asked: { readonly atMs: number; readonly trouble: Promise<string | undefined> } | undefined;
+  #cachedError: { readonly atMs: number; readonly trouble: Promise<string | undefined> } | undefined;
 
   constructor(parts: BridgeParts) {
     this.#parts = parts;
@@ -32,9 +32,12 @@ export class Deliveries {
       if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
     });
     if (isInTime) return;
-    const trouble = await this.#askTrouble();
+    const writeError = await this.#fetchWriteError();
     const late = `bridge ${name} still has the message, but it was not delivered within ${timeoutMs} ms`;
-    throw new ClusterError('deadline-exceeded', trouble === undefined ? late : `${late}; it cannot write: ${trouble}`);
+    throw new ClusterError(
+      'deadline-exceeded',
+      writeError === undefined ? late : `${late}; it cannot write: ${writeError}`,
+    );
   }
 
   onReceipts(receipts: readonly Receipt[]): void {
@@ -53,15 +56,15 @@ export class Deliveries {
     }
   }
 
-  #askTrouble(): Promise<string | undefined> {
+  #fetchWriteError(): Promise<string | undefined> {
     const { clock, logger, fetchWriteError, name: bridge } = this.#parts;
-    if (this.#asked === undefined || clock.now() - this.#asked.atMs >= freshMs) {
-      const trouble = within(clock, askMs, fetchWriteError(bridge)).catch((error: unknown) => {
+    if (this.#cachedError === undefined || clock.now() - this.#cachedError.atMs >= errorCacheMs) {
+      const writeError = within(clock, errorQueryTimeoutMs, fetchWriteError(bridge)).catch((error: unknown) => {
         logger.debug('a node did not learn why a bridge has not delivered', { bridge, error });
         return undefined;
       });
-      this.#asked = { atMs: clock.now(), trouble };
+      this.#cachedError = { atMs: clock.now(), trouble: writeError };
     }
-    return this.#asked.trouble;
+    return this.#cachedError.trouble;
   }
 }

@@ -2,7 +2,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { type BridgeParts, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { mayAddOnce } from './file/read-routes.js';
+import { mayEndOwnLoop } from './file/read-routes.js';
 import { type Match, toEvent } from './forwards.js';
 import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.js';
 
@@ -15,23 +15,23 @@ export class Echoes {
   readonly #unlisten: Unlisten;
   /** The id that this bridge uses in loop marks, derived from its first queue. Undefined until it has been fetched. */
   #origin: string | undefined;
-  #isAsking = false;
+  #isFetchingOrigin = false;
 
   constructor(parts: BridgeParts) {
     this.#parts = parts;
-    this.#unlisten = parts.queues.listen(() => void this.#askOrigin());
-    void this.#askOrigin();
+    this.#unlisten = parts.queues.listen(() => void this.#fetchOrigin());
+    void this.#fetchOrigin();
   }
 
   has(file: BridgeFile, event: BusEvent, match: Match): boolean {
     const back = event.headers[backHeader];
     const hops = readHops(event.headers);
     if (back === undefined && hops.length === 0) return false;
-    if (mayAddOnce(match.forward)) return false;
+    if (mayEndOwnLoop(match.forward)) return false;
     const topic = findRemoteTopic(event, match);
     if (topic === undefined) return false;
     if (file.place !== undefined && back === backMark(file.place, topic, event.topic)) return true;
-    if (this.#origin === undefined) void this.#askOrigin();
+    if (this.#origin === undefined) void this.#fetchOrigin();
     return this.#origin !== undefined && hops.includes(loopMark(this.#origin, topic));
   }
 
@@ -39,11 +39,11 @@ export class Echoes {
     this.#unlisten();
   }
 
-  async #askOrigin(): Promise<void> {
+  async #fetchOrigin(): Promise<void> {
     const { queues, name: bridge, logger } = this.#parts;
     const queue = queueName(bridge, 0);
-    if (this.#origin !== undefined || this.#isAsking || !queues.has(queue)) return;
-    this.#isAsking = true;
+    if (this.#origin !== undefined || this.#isFetchingOrigin || !queues.has(queue)) return;
+    this.#isFetchingOrigin = true;
     try {
       const { id } = await (await queues.open(queue)).info();
       if (id !== undefined) this.#origin = toOrigin(id);
@@ -51,7 +51,7 @@ export class Echoes {
       // Until the next attempt, only the hop limit ends a loop.
       logger.debug('a bridge does not know its own mark yet', { bridge, error });
     }
-    this.#isAsking = false;
+    this.#isFetchingOrigin = false;
   }
 }
 

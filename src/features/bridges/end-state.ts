@@ -1,8 +1,8 @@
 import type { StreamDefinition } from '../../state/streams/api.js';
 import type { BridgeDropReason } from './api/bridge-results.js';
 
-/** The part of a bridge that stores an `EndState`, as the connector sees it. */
-export interface EndStateOwner {
+/** The part of a bridge that stores an `ConnectorState`, as the connector sees it. */
+export interface ConnectorStateOwner {
   readonly queue: StreamDefinition;
   /**
    * True if a merge of the queue can lose the state. The connector then MUST NOT confirm a message whose work is
@@ -29,14 +29,14 @@ export interface EndStateOwner {
  * atomically with the queue's position. After a crash, the connector therefore receives again every message whose
  * effect on the state was lost.
  */
-export interface EndState {
+export interface ConnectorState {
   /** The keys whose work is unfinished. */
   readonly keys: readonly string[];
   /**
    * Replaces the state with a result of `toStored` when this node starts to run the part. `isOutdated` is true if an
    * earlier release, which ignores the state, has delivered messages since it was stored.
    */
-  load(stored: unknown, owner: EndStateOwner, isOutdated: boolean): void;
+  load(stored: unknown, owner: ConnectorStateOwner, isOutdated: boolean): void;
   /** Returns the state as a JSON value, or `undefined` if nothing is unfinished. */
   toStored(): unknown;
   /** Discards the oldest unfinished work. Resolves with false if there is none. */

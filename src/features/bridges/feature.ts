@@ -9,7 +9,7 @@ import { broker } from '../broker/feature.js';
 import { bridgeHistory } from '../devices/api/directory.js';
 import { devices } from '../devices/feature.js';
 import type { Bridges } from './api.js';
-import { bridgesRef, loadBridges, ownEndsOf } from './load-bridges.js';
+import { bridgesRef, loadBridges, customConnectorsOf } from './load-bridges.js';
 
 /** Bridges to other brokers, databases and webhooks. Their queues are streams. */
 export const bridges = defineFeature({
@@ -42,12 +42,12 @@ function createApi(host: FeatureHost): Bridges {
     resume: async (name) => void (await (await load()).peers.command(name, 'resume')),
     replay: async (name) => (await load()).peers.command(name, 'replay'),
     skip: async (name) => (await load()).peers.command(name, 'skip'),
-    defineEnd: (type, end) => {
+    defineEnd: (type, connector) => {
       if (!/^[a-z][a-z\d-]*$/.test(type)) {
         throw optionError('the type of an end', 'give small letters, digits and "-"', type);
       }
-      checkFunction(`configure of the end ${type}`, readField(end, 'configure'));
-      ownEndsOf(host).set(type, end);
+      checkFunction(`configure of the end ${type}`, readField(connector, 'configure'));
+      customConnectorsOf(host).set(type, connector);
     },
   };
 }

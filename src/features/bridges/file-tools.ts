@@ -18,14 +18,14 @@ export function createFileTools(
   clock: Clock,
   functions: RuleFunctions,
   isApplied: boolean,
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
 ): FieldTools {
   const language = (captures: readonly string[]): Language => {
     const expressions = new ExpressionCompiler(
       { captures: [...new Set(captures)], functions, clock, warn },
-      throwFault,
+      throwError,
     );
-    const templates = new TemplateCompiler(expressions, throwFault);
+    const templates = new TemplateCompiler(expressions, throwError);
     return {
       expression: (text) =>
         Object.assign(must(expressions.compile(toPlaced(text)), 'an expression'), {
@@ -39,7 +39,7 @@ export function createFileTools(
   return { language, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
 }
 
-const throwFault: ReportError = (_place, expected, found) => {
+const throwError: ReportError = (_place, expected, found) => {
   throw new Error(`expected ${expected}, found ${found}`);
 };
 
@@ -68,11 +68,11 @@ const limitedSource: SecretSource = (kind, name) => {
     return anySource(kind, name);
   }
   const given = process.env['SCALEBUS_BRIDGE_SECRETS'] ?? '';
-  const folder = resolve(given === '' ? '/run/secrets/bridges' : given);
-  const path = resolve(folder, name);
-  if (!path.startsWith(folder + sep)) {
+  const directory = resolve(given === '' ? '/run/secrets/bridges' : given);
+  const path = resolve(directory, name);
+  if (!path.startsWith(directory + sep)) {
     throw new Error(
-      `a resource reads only files in ${folder}; the variable SCALEBUS_BRIDGE_SECRETS of the node names this folder`,
+      `a resource reads only files in ${directory}; the variable SCALEBUS_BRIDGE_SECRETS of the node names this folder`,
     );
   }
   return anySource(kind, path);

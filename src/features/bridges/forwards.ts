@@ -13,7 +13,7 @@ import {
   readRouteMark,
   routeHeader,
   type RouteMark,
-  routeMarkToText,
+  routeMarkToString,
   viaHeader,
   withoutHeaders,
 } from './machine/marks.js';
@@ -28,21 +28,21 @@ import { traceTopicHeader } from '../../io/metrics/tracing.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import { decodeInSlices, type Forward } from './file/read-routes.js';
 
-type Texts = BusEvent['headers'];
+type StringMap = BusEvent['headers'];
 
 /**
  * The remote topic, key and headers that are derived from an event's topic and headers. `given` has the headers of that
  * event.
  */
 interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
-  readonly given: Texts;
+  readonly given: StringMap;
 }
 
 /** A forward that matches a topic. */
 export interface Match {
   readonly route: number;
   readonly forward: Forward;
-  readonly captures: Texts;
+  readonly captures: StringMap;
   /** The traits of all forwards that match the topic. See `RouteMark.among`. */
   readonly among: string;
   /** Caches the address of the last message, because most messages of a topic have the same address. */
@@ -69,7 +69,7 @@ const topicsMax = 100_000;
  */
 export class Forwards {
   readonly #forwards: readonly Forward[];
-  readonly #known = new Map<string, readonly Match[]>();
+  readonly #matchesByTopic = new Map<string, readonly Match[]>();
   readonly #amongAll: string;
   readonly #findPast: ReturnType<typeof readPastForwards> | undefined;
 
@@ -84,7 +84,7 @@ export class Forwards {
    * uses the first forward without patterns, or else the first forward.
    */
   match(topic: string, isSent: boolean): readonly Match[] {
-    const matches = this.#known.get(topic) ?? this.#learn(topic);
+    const matches = this.#matchesByTopic.get(topic) ?? this.#computeMatches(topic);
     if (matches.length > 0 || !isSent) return matches;
     const route = fallbackOf(this.#forwards);
     const forward = this.#forwards[route];
@@ -95,13 +95,13 @@ export class Forwards {
    * Returns the headers of a record with a complete route mark. For a record from an earlier release, the mark is
    * completed from the forwards that applied when it was queued.
    */
-  completeHeaders({ topic, headers, sequence }: StreamEvent): Texts {
+  completeHeaders({ topic, headers, sequence }: StreamEvent): StringMap {
     const mark = readRouteMark(headers);
     if (mark.among !== undefined) return headers;
     const among = this.#amongOf(topic, sequence, mark);
     // If no known forward matches, leave the mark incomplete. An empty list would prevent a match with a forward that
     // is restored later.
-    return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToText({ ...mark, among }) };
+    return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToString({ ...mark, among }) };
   }
 
   /**
@@ -119,12 +119,12 @@ export class Forwards {
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
     // An earlier release may have queued the record under a version of the file that is no longer known.
-    const isUnasked = isWhereNew || (mark.among === undefined && !forward.asksTime);
-    const mapping = { record, match, id, origin, isUnasked };
+    const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.asksTime);
+    const mapping = { record, match, id, origin, isUnasked: needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
     if (forward.value !== undefined) message.value = forward.value(message.event);
-    const payload = findShortPayload(findSent(mapping, message));
+    const payload = findShortPayload(selectPayloadValue(mapping, message));
     if (payload === undefined) return addLongPayload(message);
     message.payload = payload;
     return message;
@@ -138,8 +138,8 @@ export class Forwards {
 
   #follow({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
     const among = mark.among ?? this.#amongOf(topic, sequence, mark);
-    const usual = this.match(topic, mark.kind === 'sent')[mark.index];
-    if (usual?.among === among) return { match: usual, isWhereNew: false };
+    const current = this.match(topic, mark.kind === 'sent')[mark.index];
+    if (current?.among === among) return { match: current, isWhereNew: false };
     const [list = '', fallback] = among.split(':').toReversed();
     const before = list.split(',');
     const place = fallback === undefined ? mark.index : Number(fallback);
@@ -158,7 +158,7 @@ export class Forwards {
     return { match, isWhereNew: !hasSameWhere(before[place] ?? '', match.forward.traits) };
   }
 
-  #learn(topic: string): readonly Match[] {
+  #computeMatches(topic: string): readonly Match[] {
     const segments = topicToSegments(topic);
     const among = findAmong(this.#forwards, topic, false);
     const matches = this.#forwards.flatMap((forward, route) => {
@@ -169,8 +169,8 @@ export class Forwards {
       );
       return [{ route, forward, among, captures: Object.fromEntries([...captures, ['messageId', '']]) }];
     });
-    if (this.#known.size >= topicsMax) this.#known.clear();
-    this.#known.set(topic, matches);
+    if (this.#matchesByTopic.size >= topicsMax) this.#matchesByTopic.clear();
+    this.#matchesByTopic.set(topic, matches);
     return matches;
   }
 }
@@ -198,7 +198,7 @@ export function keyOf(forward: Forward, event: BusEvent): string {
  * Returns the id that the sender chose. Each forward needs a distinct id, or a server would drop the second message as
  * a duplicate.
  */
-function findGivenId(headers: Texts, index: number): string | undefined {
+function findGivenId(headers: StringMap, index: number): string | undefined {
   const id = headers[idHeader];
   return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
 }
@@ -210,7 +210,10 @@ const weighedBytesMin = 512;
  * Estimates the memory that a message holds besides its payload: the value of its record, the decoded value, and the
  * result of its mapping.
  */
-export function findKeptBytes({ value: stored }: StreamEvent, { event, value, payload }: BridgeMessage): number {
+export function estimateRetainedBytes(
+  { value: stored }: StreamEvent,
+  { event, value, payload }: BridgeMessage,
+): number {
   if (value === stored && event.value === stored) {
     return payload.length < weighedBytesMin || stored instanceof Uint8Array ? 0 : toHeapBytes(stored);
   }
@@ -228,7 +231,7 @@ interface Mapping {
   readonly isUnasked: boolean;
 }
 
-type BegunMessage = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Name] };
+type MessageDraft = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Name] };
 
 const noPayload = new Uint8Array(0);
 
@@ -236,22 +239,22 @@ const noPayload = new Uint8Array(0);
  * Maximum heap size of a string or bytes that is decoded and mapped synchronously. Parsing this much JSON takes about
  * 10 ms. Larger values are processed in slices.
  */
-const encodedAtOnceBytesMax = 524_288;
+const syncEncodedBytesMax = 524_288;
 /**
  * Maximum heap size of an already decoded value that is mapped synchronously. Its estimated heap size is many times the
  * length of its JSON. The factor is lower than that, because the value may consist of one long string.
  */
-const decodedAtOnceBytesMax = 4 * encodedAtOnceBytesMax;
+const syncDecodedBytesMax = 4 * syncEncodedBytesMax;
 
 function isLongToMap(forward: Forward, value: unknown): boolean {
   if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
   const isEncoded = typeof value === 'string' || value instanceof Uint8Array;
-  const bytesMax = isEncoded ? encodedAtOnceBytesMax : decodedAtOnceBytesMax;
+  const bytesMax = isEncoded ? syncEncodedBytesMax : syncDecodedBytesMax;
   return toLiveBytes(value, bytesMax, true) > bytesMax;
 }
 
 /** Builds the message with the unmapped value of its event and an empty payload. */
-function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: unknown): BegunMessage {
+function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: unknown): MessageDraft {
   const { sequence, timeMs, source } = record;
   const { route, forward } = match;
   const captures = { ...match.captures, messageId: id };
@@ -270,7 +273,7 @@ function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: 
 }
 
 /** Returns the value to encode as the payload. Bytes that were only decoded for a condition are sent unchanged. */
-function findSent({ record, match }: Mapping, { value }: BridgeMessage): unknown {
+function selectPayloadValue({ record, match }: Mapping, { value }: BridgeMessage): unknown {
   return match.forward.value === undefined ? record.value : value;
 }
 
@@ -280,7 +283,7 @@ function* mapInSlices(mapping: Mapping): Sliced<BridgeMessage> {
   const message = beginMessage(mapping, yield* decodeInSlices(forward, record.value));
   if (forward.value !== undefined) message.value = yield* forward.value.inSlices(message.event);
   yield;
-  const payload = findShortPayload(findSent(mapping, message));
+  const payload = findShortPayload(selectPayloadValue(mapping, message));
   if (payload === undefined) return yield* addLongPayload(message);
   yield;
   return { ...message, payload };
@@ -289,7 +292,7 @@ function* mapInSlices(mapping: Mapping): Sliced<BridgeMessage> {
 /** Encodes a large value as JSON in slices. */
 function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
   const payload = yield* toJsonBytesInSlices(message.value);
-  // Pause before the caller runs `findKeptBytes`, which traverses the whole value.
+  // Pause before the caller runs `estimateRetainedBytes`, which traverses the whole value.
   yield;
   return { ...message, payload };
 }
@@ -307,7 +310,7 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   return match.address;
 }
 
-function isSame(left: Texts, right: Texts): boolean {
+function isSame(left: StringMap, right: StringMap): boolean {
   if (left === right) return true;
   for (const name in left) if (left[name] !== right[name]) return false;
   for (const name in right) if (left[name] === undefined) return false;
@@ -318,12 +321,12 @@ function isSame(left: Texts, right: Texts): boolean {
 function findShortPayload(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
-  if (typeof value === 'string') return textToPayload(value);
+  if (typeof value === 'string') return stringToPayload(value);
   const json = findShortJson(value);
-  return json === undefined ? undefined : textToPayload(json);
+  return json === undefined ? undefined : stringToPayload(json);
 }
 
-function textToPayload(text: string): Uint8Array {
+function stringToPayload(text: string): Uint8Array {
   // Counting the bytes of a long string takes longer than encoding it.
   if (text.length > 4096) return textToBytes(text);
   const bytes = shortLivedBytes(utf8Length(text));

@@ -3,7 +3,7 @@ import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
-import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
+import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToString } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Claim, SinkEvent } from '../../state/sinks/api.js';
@@ -18,16 +18,16 @@ import { QueueWriter } from './queue-writer.js';
  * How an event reached the bridge. `sent` is set for a call of `send`. `keptId` is set for a report that is waiting for
  * its acknowledgement. The output of a rule for such a report has both, and an ordinary bus event has neither.
  */
-interface Way {
+interface Arrival {
   readonly sent?: BridgeSendOptions;
   readonly keptId?: string;
 }
 
-const byBus: Way = {};
+const byBus: Arrival = {};
 /**
  * Maximum time that a durable rule output waits for the queue. It is below the deadline of a call from another node.
  */
-const keptMaxMs = 30_000;
+const durableWaitMaxMs = 30_000;
 
 /**
  * Appends the events of a bridge to its queues. It runs on every node that has the bridge, so accepting an event does
@@ -75,7 +75,7 @@ export class Intake {
       id: `bridge ${name}`,
       group: { name: group, strategy: file.intake },
       concurrencyMax: 1_000_000,
-      onDropped: (count) => this.#miss(count, 'too many events wait for their acknowledgement'),
+      onDropped: (count) => this.#recordMissed(count, 'too many events wait for their acknowledgement'),
       onGap: ({ node }) => this.#onGap(node),
     });
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
@@ -100,8 +100,8 @@ export class Intake {
     this.#claim?.handOver();
   }
 
-  /** Queues a message that was sent to the bridge directly. For `isKept`, see `SentMessage.isKept`. */
-  async send(topic: string, value: unknown, options: BridgeSendOptions, isKept: boolean): Promise<void> {
+  /** Queues a message that was sent to the bridge directly. For `isDurable`, see `SentMessage.isDurable`. */
+  async send(topic: string, value: unknown, options: BridgeSendOptions, isDurable: boolean): Promise<void> {
     const { self, clock, name } = this.#parts;
     if (this.#file.forwards.length === 0) {
       throw new ClusterError('not-found', `bridge ${name} cannot send: add an item to its forwards`);
@@ -110,7 +110,7 @@ export class Intake {
     if (options.id === undefined) Reflect.deleteProperty(headers, idHeader);
     else headers[idHeader] = options.id;
     const event = { topic, value, headers, source: self, captures: {} };
-    if (isKept) return void (await this.#take(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
+    if (isDurable) return void (await this.#take(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
     const taken = this.#take(event, { sent: options });
     // The wait for a receipt has its own deadline.
     if (this.#file.ack === 'delivered') await taken;
@@ -150,14 +150,14 @@ export class Intake {
     this.#deliveries.abandon();
   }
 
-  #onEvent(event: BusEvent, way: Way): Promise<unknown> | undefined {
+  #onEvent(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
-    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, way);
+    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, arrival);
     this.#parts.intake.looped += 1;
     return undefined;
   }
 
-  #take(event: BusEvent, way: Way): Promise<unknown> | undefined {
+  #take(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     if (readHops(event.headers).length >= this.#file.hopsMax) {
       const { intake, log, name: bridge } = this.#parts;
       intake.looped += 1;
@@ -169,28 +169,28 @@ export class Intake {
     }
     let all: Promise<unknown> | undefined;
     let index = 0;
-    for (const match of this.#forwards.match(event.topic, way.sent !== undefined)) {
-      const one = this.#takeOne(event, match, index, way);
+    for (const match of this.#forwards.match(event.topic, arrival.sent !== undefined)) {
+      const one = this.#takeOne(event, match, index, arrival);
       all = all === undefined ? one : Promise.all([all, one]);
       index += 1;
     }
     return all;
   }
 
-  #takeOne(event: BusEvent, match: Match, index: number, { sent, keptId }: Way): Promise<unknown> | undefined {
+  #takeOne(event: BusEvent, match: Match, index: number, { sent, keptId }: Arrival): Promise<unknown> | undefined {
     const { queues, newId } = this.#parts;
     const { topic, source } = event;
     try {
       const mayRepeat = keptId !== undefined;
       const id = mayRepeat ? `${keptId}-${index}` : newId();
-      if (this.#leavesOut(event, match, id, sent !== undefined)) return undefined;
+      if (this.#isFilteredOut(event, match, id, sent !== undefined)) return undefined;
       const key = sent?.key;
       const { parts } = this.#file;
       const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
       const isReport = mayRepeat && sent === undefined;
       const waits = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
-      const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
+      const mark = routeMarkToString({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
       // A report's order header has no meaning outside the cluster. A route mark that a publisher has set is replaced.
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
@@ -199,18 +199,20 @@ export class Intake {
       const stored = this.#writerOf(part).write({ topic, value, head }, mayRepeat);
       // A report is acknowledged once it is stored, regardless of `ack`, because a retry would get no second receipt.
       if (isReport) return stored;
-      return mayRepeat ? this.#acknowledgeKept(id, stored) : this.#acknowledge(id, stored);
+      return mayRepeat ? this.#acknowledgeDurable(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
-      this.#miss(1, `${topic}: ${errorText(error)}`);
-      const fault = ClusterError.from(error, 'invalid-value');
+      this.#recordMissed(1, `${topic}: ${errorText(error)}`);
+      const clusterError = ClusterError.from(error, 'invalid-value');
       // A condition that fails for a report would fail for every retry too.
-      const isFinal = keptId !== undefined && fault.code === 'handler-failed';
-      return Promise.reject(isFinal ? new ClusterError('invalid-value', withoutCode(fault.message)) : fault);
+      const isFinal = keptId !== undefined && clusterError.code === 'handler-failed';
+      return Promise.reject(
+        isFinal ? new ClusterError('invalid-value', withoutCode(clusterError.message)) : clusterError,
+      );
     }
   }
 
   /** True if the forward's condition or echo detection rejects the event, which is then counted. */
-  #leavesOut(event: BusEvent, match: Match, id: string, isSent: boolean): boolean {
+  #isFilteredOut(event: BusEvent, match: Match, id: string, isSent: boolean): boolean {
     const { intake } = this.#parts;
     if (match.forward.where?.(toEvent(event, match, id)) === false) intake.filtered += 1;
     else if (!isSent && this.#echoes.has(this.#file, event, match)) intake.looped += 1;
@@ -229,12 +231,12 @@ export class Intake {
    * Waits for the acknowledgement of a durable rule output. Rejects with `deadline-exceeded` only if the queue has
    * stored the message.
    */
-  async #acknowledgeKept(id: string, stored: Promise<unknown>): Promise<void> {
+  async #acknowledgeDurable(id: string, stored: Promise<unknown>): Promise<void> {
     const { ackTimeoutMs, name } = this.#file;
     const acknowledged = this.#acknowledge(id, stored);
     // Avoid an unhandled rejection: the promise is only awaited if the queue responds in time.
     acknowledged?.catch(() => undefined);
-    if (!(await endsInTime(this.#parts.clock, Math.min(ackTimeoutMs, keptMaxMs), stored))) {
+    if (!(await endsInTime(this.#parts.clock, Math.min(ackTimeoutMs, durableWaitMaxMs), stored))) {
       throw new ClusterError('unavailable', `the queue of bridge ${name} has not stored the message yet`);
     }
     await acknowledged;
@@ -257,12 +259,13 @@ export class Intake {
    */
   #onGap(node: string): void {
     const { log, sinks, name: bridge } = this.#parts;
-    const doubt = `events of node ${node} may have been lost on their way to this node`;
-    const kept = ', but no acknowledged report of a device if all nodes have a data directory and the option copies';
-    log.warn('a bridge may miss events', { bridge, reason: sinks === undefined ? doubt : doubt + kept });
+    const warning = `events of node ${node} may have been lost on their way to this node`;
+    const exception =
+      ', but no acknowledged report of a device if all nodes have a data directory and the option copies';
+    log.warn('a bridge may miss events', { bridge, reason: sinks === undefined ? warning : warning + exception });
   }
 
-  #miss(count: number, reason: string): void {
+  #recordMissed(count: number, reason: string): void {
     const { intake, log, name: bridge } = this.#parts;
     intake.missed += count;
     log.warn('a bridge misses events', { bridge, reason });

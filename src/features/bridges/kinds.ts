@@ -26,7 +26,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   const bridge: ResourceKind = {
     // Bridges start before the rules that send to them.
     stage: 'storage',
-    check: async (document) => checkCopies(host, document, await read(document)),
+    check: async (document) => checkReplication(host, document, await read(document)),
     test: async (document) => (await load()).test(await read(document)),
     findLoss: ({ before, after }) => {
       if (after === undefined) return undefined;
@@ -40,8 +40,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       return {
         update: run,
         trouble: () => {
-          const words = bridges.findWriteError(document.name);
-          return words === undefined ? undefined : `it cannot write, so its messages wait in its queue: ${words}`;
+          const writeError = bridges.findWriteError(document.name);
+          return writeError === undefined
+            ? undefined
+            : `it cannot write, so its messages wait in its queue: ${writeError}`;
         },
         stop: async (reason) => {
           const { name } = document;
@@ -59,11 +61,11 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
  */
 function readQueue(document: ResourceDocument): BridgeFile['queue'] {
   const name = findSpelling('queue', Object.keys(document.fields)) ?? 'queue';
-  const [own, texts] = [document.fields, document.texts].map((all) => ({ queue: all[name] ?? {} }));
+  const [own, sourceTexts] = [document.fields, document.texts].map((all) => ({ queue: all[name] ?? {} }));
   const { queue } = readFields(fields({ queue: deliveryFields.shape.queue }), {
     ...document,
     fields: { ...own },
-    texts: { ...texts },
+    texts: { ...sourceTexts },
   });
   const { bytes, messages: events, age: ageMs, whenFull } = queue;
   return { retention: withoutUndefined({ bytes, events, ageMs }), whenFull };
@@ -84,7 +86,7 @@ async function readDocument(
  * Rejects a replicated queue on selected nodes while a data node runs an earlier release. That node could take over the
  * queue, and would not hand it to a selected node.
  */
-function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: BridgeFile): void {
+function checkReplication(host: FeatureHost, document: ResourceDocument, { queue }: BridgeFile): void {
   const { copies = 1, strict = false } = queue;
   if ((copies === 1 && !strict) || !selectsNodes(document)) return;
   const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
@@ -96,11 +98,15 @@ function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: B
   );
 }
 
-async function readAlone(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {
+async function readWithoutNode(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {
   const { readBridge } = await import('./file/read-bridge.js');
-  const { bridgeEnds } = await import('./bridge-ends.js');
+  const { builtInConnectors } = await import('./bridge-ends.js');
   const { createFileTools } = await import('./file-tools.js');
-  return readBridge(source, new Map(Object.entries(bridgeEnds)), createFileTools(new NodeClock(), functions, true));
+  return readBridge(
+    source,
+    new Map(Object.entries(builtInConnectors)),
+    createFileTools(new NodeClock(), functions, true),
+  );
 }
 
 /**
@@ -111,6 +117,6 @@ export const documentKinds: Record<string, DocumentKind> = {
   bridge: {
     fields: bridgeResource,
     check: async (document, { functions = {} }: { readonly functions?: RuleFunctions } = {}) =>
-      void (await readDocument(document, (source) => readAlone(source, functions))),
+      void (await readDocument(document, (source) => readWithoutNode(source, functions))),
   },
 };

@@ -18,11 +18,11 @@ const probesBetween = 12;
  * Ends the bridge's sessions on backup servers that it has left. Such a server would keep collecting messages for the
  * bridge, and deliver them as new at the next failover, perhaps days later.
  */
-export class LeftSessions {
+export class StaleSessions {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
-  readonly #end: EndSession;
-  readonly #inTurn: Serializer;
+  readonly #endSession: EndSession;
+  readonly #serialize: Serializer;
   /**
    * Servers that may still have a session. Initially all, because it is unknown where an earlier process was connected.
    */
@@ -30,11 +30,11 @@ export class LeftSessions {
   /** Servers that this process has connected to. The first failure to end a session there is logged as a warning. */
   readonly #used = new Set<number>();
 
-  constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, inTurn: Serializer) {
+  constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, serialize: Serializer) {
     this.#file = file;
     this.#parts = parts;
-    this.#end = end;
-    this.#inTurn = inTurn;
+    this.#endSession = end;
+    this.#serialize = serialize;
     this.#open = new Set(file.servers.keys());
   }
 
@@ -55,25 +55,25 @@ export class LeftSessions {
 
   async #tryEach(servers: readonly number[], active: number, link: CancelToken): Promise<void> {
     for (const server of servers) {
-      await this.#inTurn(async () => (link.cancelled ? undefined : this.#try(server, active, link)));
+      await this.#serialize(async () => (link.cancelled ? undefined : this.#try(server, active, link)));
     }
   }
 
   async #try(left: number, active: number, link: CancelToken): Promise<void> {
     const { clock, logger, name: bridge } = this.#parts;
     const { servers, connectTimeoutMs, secrets } = this.#file;
-    const facts = { bridge, server: servers[left]?.label };
+    const logFields = { bridge, server: servers[left]?.label };
     const cancel = new CancelSource();
     const unlisten = link.listen(() => cancel.cancel());
     try {
-      const wasThere = await within(clock, connectionsMax * connectTimeoutMs, this.#end(left, active, cancel));
+      const wasThere = await within(clock, connectionsMax * connectTimeoutMs, this.#endSession(left, active, cancel));
       if (!link.cancelled) this.#open.delete(left);
-      if (wasThere) logger.info('a bridge has ended its session at a backup server', facts);
+      if (wasThere) logger.info('a bridge has ended its session at a backup server', logFields);
     } catch (error) {
       // A backup that is down and was not in use is not worth a warning.
       const level = !link.cancelled && this.#used.delete(left) ? 'warn' : 'debug';
       logger[level]('a bridge cannot end its session at a backup server, and retries; old messages wait there', {
-        ...facts,
+        ...logFields,
         error: secrets.describe(error),
       });
     }

@@ -14,7 +14,7 @@ export interface RunningBridges {
 export const bridgesRef: FeatureRef<RunningBridges, Bridges> = { name: 'bridges' };
 
 /** The connectors that the program has defined, by type. It may define them before the node starts. */
-export const ownEndsOf = perNode('ends of bridges', () => new Map<string, BridgeEnd>());
+export const customConnectorsOf = perNode('ends of bridges', () => new Map<string, BridgeEnd>());
 
 /**
  * Loads the bridges feature. Rejects with `not-started` or `stopped` if the node is not running and never had bridges.

@@ -1,5 +1,5 @@
 import type { BridgeDeps } from './bridge-parts.js';
-import { type BridgeFile, type BridgeSource, type EndEntry, readBridge } from './file/read-bridge.js';
+import { type BridgeFile, type BridgeSource, type ConnectorEntry, readBridge } from './file/read-bridge.js';
 import { readHistory } from './read-history.js';
 import { RunningBridge } from './running-bridge.js';
 import { must } from '../../base/assert.js';
@@ -17,9 +17,9 @@ import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { lagsOf } from '../../host/lags.js';
 import { checkRunning, checkUsable } from '../../host/running-node.js';
-import { bridgeEnds } from './bridge-ends.js';
-import { showBridge } from './bridge-metrics.js';
-import { BridgePeers, sendHere, type SentMessage } from './bridge-peers.js';
+import { builtInConnectors } from './bridge-ends.js';
+import { exportBridgeMetrics } from './bridge-metrics.js';
+import { BridgePeers, sendLocally, type SentMessage } from './bridge-peers.js';
 import { bridgesContract } from './operations.js';
 import { createFileTools } from './file-tools.js';
 import { createQueues } from './stream-queues.js';
@@ -73,14 +73,15 @@ export class NodeBridges {
   /** Parses and validates a bridge file, without applying it. */
   async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
     const { node, functions } = this.#deps;
-    const ends = new Map<string, EndEntry>(Object.entries(bridgeEnds));
-    for (const [type, end] of this.#deps.connectors) {
-      ends.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(end) });
+    const connectors = new Map<string, ConnectorEntry>(Object.entries(builtInConnectors));
+    for (const [type, connector] of this.#deps.connectors) {
+      connectors.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(connector) });
     }
     const { clock, logger } = node.parts;
     const warn =
-      source.warn ?? ((doubt) => logger.warn('a bridge has a doubtful text', { bridge: source.name, doubt }));
-    return readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
+      source.warn ??
+      ((warning) => logger.warn('a bridge has a doubtful text', { bridge: source.name, doubt: warning }));
+    return readBridge(source, connectors, createFileTools(clock, functions, isApplied, warn));
   }
 
   /** Tests the connection to each server of a file, without applying it. */
@@ -128,13 +129,13 @@ export class NodeBridges {
 
   send(name: string, message: SentMessage): Promise<void> {
     const running = this.#running.get(name);
-    return running === undefined ? this.peers.send(name, message) : sendHere(running.bridge, message);
+    return running === undefined ? this.peers.send(name, message) : sendLocally(running.bridge, message);
   }
 
   /** Returns the error of a part on this node that has been unable to write for some time. */
   findWriteError(name: string): string | undefined {
     const runners = this.#running.get(name)?.bridge.runners.values() ?? [];
-    return Array.from(runners, ({ lastingWriteError }) => lastingWriteError).find((trouble) => trouble !== undefined);
+    return Array.from(runners, ({ lastingWriteError }) => lastingWriteError).find((error) => error !== undefined);
   }
 
   /** Reads the database that a bridge of this node writes. */
@@ -148,7 +149,7 @@ export class NodeBridges {
     const { parts } = this.#deps.node;
     const bridge = new RunningBridge(file, this.#shared);
     const withdraw = this.peers.register(bridge);
-    const hide = parts.metrics === noMetrics ? undefined : showBridge(parts, () => bridge.report());
+    const hide = parts.metrics === noMetrics ? undefined : exportBridgeMetrics(parts, () => bridge.report());
     const hideLags = lagsOf(this.#deps.node).add(() => Array.from(bridge.runners.values(), (runner) => runner.lag()));
     const unwatch = watchBridgeCertificates(parts.clock, bridge);
     const stop = async (): Promise<void> => {
@@ -164,7 +165,7 @@ export class NodeBridges {
 }
 
 /** Time allowed for listeners to start. They begin when all components of the node's startup are ready. */
-const listenersMs = 2000;
+const listenerStartupMs = 2000;
 
 function watchStartup(node: HostNode): () => boolean {
   const { clock } = node.parts;
@@ -172,7 +173,7 @@ function watchStartup(node: HostNode): () => boolean {
   node.startup.listen(() => (changedMs = clock.now()));
   return () =>
     node.state === 'running' &&
-    clock.now() - changedMs >= listenersMs &&
+    clock.now() - changedMs >= listenerStartupMs &&
     node.startup.parts().every(({ state }) => state !== 'starting');
 }
 

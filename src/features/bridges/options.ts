@@ -16,35 +16,40 @@ import {
 import { must } from '../../base/assert.js';
 import { retry } from '../../config/retry-field.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { usualQueueSize } from './api/queue-size.js';
-import { endForwardFields, endFields, endSubscriptionFields, groupsOfEnds } from './ends/options.js';
+import { defaultQueueSize } from './api/queue-size.js';
 import {
-  anyText,
+  connectorForwardFields,
+  connectorFields,
+  connectorSubscriptionFields,
+  connectorFieldGroups,
+} from './ends/options.js';
+import {
+  anyString,
   bridgeSecret,
   condition,
   expression,
-  lateText,
+  lateString,
   nodeFile,
   orEmpty,
   template,
-  texts,
+  stringList,
   topicTemplate,
 } from './file/field-kinds.js';
 import { serverAddress } from './file/server-address.js';
 
 const tlsFields = fields({
   /** The trusted CA certificates, in PEM format. @defaultValue the CAs built into Node.js */
-  ca: lateText,
+  ca: lateString,
   /** The client certificate and its chain, in PEM format. */
-  cert: lateText,
+  cert: lateString,
   /** The private key of `cert`, in PEM format. */
   key: bridgeSecret,
   /** The passphrase of an encrypted `key`. */
   passphrase: having(bridgeSecret, { aliases: ['key_password'] }),
   /** The certificate revocation list, in PEM format. */
-  crl: lateText,
+  crl: lateString,
   /** The host name to verify in the server's certificate. @defaultValue the host */
-  servername: having(lateText, { aliases: ['server_name'] }),
+  servername: having(lateString, { aliases: ['server_name'] }),
   /** `false` disables certificate verification, so anyone can impersonate the server. */
   verify: boolean({ defaultValue: true, aliases: ['verify_peer'] }),
   /** NanoMQ's name for `ca: { file }`. */
@@ -63,7 +68,7 @@ const tls = converted(tlsFields, (given) => {
 /** How the bridge logs in. A server may have its own. */
 export const loginFields = fields({
   /** The user name for the server. */
-  username: lateText,
+  username: lateString,
   /** The password or token. */
   password: bridgeSecret,
   /** `true` to enable TLS, or TLS options. @defaultValue determined by the URL scheme */
@@ -120,7 +125,7 @@ const batch = fields(
 const queue = fields(
   {
     /** Maximum size of each part's queue. */
-    bytes: size({ defaultValue: usualQueueSize }),
+    bytes: size({ defaultValue: defaultQueueSize }),
     /** Maximum number of messages in the queue. @defaultValue no limit */
     messages: count(),
     /** Older messages are dropped. A number without a unit means seconds. @defaultValue no limit */
@@ -177,7 +182,7 @@ export const deliveryFields = fields({
 });
 
 /** An MQTT topic filter. */
-export const mqttFilter = converted(anyText, (text) => {
+export const mqttFilter = converted(anyString, (text) => {
   const parsed = parseFilter(text);
   if (parsed === undefined) throw new Error('give an MQTT topic filter, such as plant/+/alarm or plant/#');
   return parsed.filter;
@@ -196,15 +201,15 @@ export const valueFields = fields({
 /** A prefix and a suffix for the topic on the other side. */
 export const affixFields = fields({
   /** A string to prepend to the topic. */
-  prefix: anyText,
+  prefix: anyString,
   /** A string to append to the topic. */
-  suffix: anyText,
+  suffix: anyString,
 });
 
 /** An item of `forwards`. */
 export const forwardFields = fields({
   /** The topic patterns to forward from the bus. @defaultValue only what is sent to the bridge */
-  from: texts,
+  from: stringList,
   /** An MQTT topic filter, instead of `from`. */
   localTopic: mqttFilter,
   /**
@@ -212,7 +217,7 @@ export const forwardFields = fields({
    * the local topic.
    * @defaultValue the topic of the event
    */
-  remoteTopic: anyText,
+  remoteTopic: anyString,
   /** An expression. Messages of one key keep their order. @defaultValue the topic of the event */
   key: expression,
   /** Additional headers. Each value is a template. */
@@ -224,11 +229,11 @@ export const forwardFields = fields({
 /** An item of `subscription`. */
 export const subscriptionFields = fields({
   /** The topic to read from the server. */
-  remoteTopic: anyText,
+  remoteTopic: anyString,
   /** A template for the topic on the bus. @defaultValue the type of the bridge, and then the remote topic */
   to: topicTemplate,
   /** An MQTT topic of this cluster, instead of `to`. */
-  localTopic: anyText,
+  localTopic: anyString,
   ...valueFields.shape,
   ...affixFields.shape,
 });
@@ -236,16 +241,21 @@ export const subscriptionFields = fields({
 /** The fields of the kind `bridge`, with those of all built-in connectors. A connector that a program defines may have more. */
 export const bridgeResource = fields({
   /** The type of the remote system. @defaultValue determined by the scheme of `server` */
-  type: anyText,
+  type: anyString,
   ...serverFields.shape,
   /** The events to send to the server. A string is shorthand for `from`. */
-  forwards: list(either([anyText, fields({ ...forwardFields.shape, ...endForwardFields.shape })]), { single: true }),
-  /** The messages to receive from the server. A string is shorthand for `remoteTopic`. */
-  subscription: list(either([anyText, fields({ ...subscriptionFields.shape, ...endSubscriptionFields.shape })]), {
+  forwards: list(either([anyString, fields({ ...forwardFields.shape, ...connectorForwardFields.shape })]), {
     single: true,
   }),
+  /** The messages to receive from the server. A string is shorthand for `remoteTopic`. */
+  subscription: list(
+    either([anyString, fields({ ...subscriptionFields.shape, ...connectorSubscriptionFields.shape })]),
+    {
+      single: true,
+    },
+  ),
   ...deliveryFields.shape,
-  ...endFields.shape,
+  ...connectorFields.shape,
 });
 
 function join(groups: readonly Group[]): Shape {
@@ -253,12 +263,12 @@ function join(groups: readonly Group[]): Shape {
 }
 
 function toList(groups: readonly Group[]): Field {
-  return list(either([anyText, fields(join(groups))]), { single: true });
+  return list(either([anyString, fields(join(groups))]), { single: true });
 }
 
 /** The fields of a bridge of one built-in type. */
 export function bridgeFieldsOf(type: string): Group {
-  const { top, forward, subscription } = must(groupsOfEnds[type], 'the fields of a built-in end');
+  const { top, forward, subscription } = must(connectorFieldGroups[type], 'the fields of a built-in end');
   return fields({
     type: bridgeResource.shape.type,
     ...serverFields.shape,

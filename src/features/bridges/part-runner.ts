@@ -11,7 +11,7 @@ import type { WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import { type BridgeParts, type FoundRetained, type QueueLeader, queueName, type QueueState } from './bridge-parts.js';
 import { DeadLetters } from './dead-letters.js';
-import type { EndStateOwner } from './end-state.js';
+import type { ConnectorStateOwner } from './end-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
 import type { FoundLag } from '../../host/lags.js';
@@ -29,14 +29,14 @@ export interface SentState {
 }
 
 /** Delay before changed progress is saved. After a crash, messages delivered in this time are sent again. */
-const saveMs = 100;
+const saveDelayMs = 100;
 /**
- * Number of open spans that add 1 ms to the save delay, up to `lookMs`. The progress grows large when some keys are
+ * Number of open spans that add 1 ms to the save delay, up to `checkIntervalMs`. The progress grows large when some keys are
  * blocked while others are delivered.
  */
 const spansPerMs = 20;
 /** Interval of the periodic check, which also renews the lease. */
-const lookMs = 1000;
+const checkIntervalMs = 1000;
 /**
  * With `when_split: one`, how long a node may send after a follower has confirmed it as the leader. The next leader
  * waits longer than this.
@@ -47,7 +47,7 @@ const drainMs = 2000;
  * How long a write error must last before it raises a warning. A failover or a restart of the server should not raise
  * one.
  */
-const troubleMs = 10_000;
+const errorGraceMs = 10_000;
 /** Limit for the total length of the topics in a response to another node. */
 const topicCharsMax = 256 * 1024;
 
@@ -71,7 +71,7 @@ export class PartRunner {
   readonly leader: QueueLeader;
   readonly #part: number;
   readonly #parts: BridgeParts;
-  readonly #dead: DeadLetters;
+  readonly #deadLetters: DeadLetters;
   readonly #sender: Sender;
   readonly #receiver: Receiver;
   readonly #alarm: Alarm;
@@ -89,8 +89,8 @@ export class PartRunner {
   /** Set while the previous links are closing. */
   #closing: Promise<void> | undefined;
   /** Time of the last check that found no write error. */
-  #workedMs = 0;
-  #clearConcern: (() => void) | undefined;
+  #lastHealthyMs = 0;
+  #clearWarning: (() => void) | undefined;
   /** Number of unfinished spans and connector keys at the last save, as a measure of the size of the progress. */
   #openSpans = 0;
   /** True if the progress may differ from what was last saved. */
@@ -112,7 +112,7 @@ export class PartRunner {
     this.#part = part;
     this.#parts = parts;
     this.#progress = progress;
-    const owner: EndStateOwner = {
+    const owner: ConnectorStateOwner = {
       queue: file.queue,
       canMerge: leader.canMerge,
       save: () => this.#save(),
@@ -120,31 +120,31 @@ export class PartRunner {
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
     file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
-    this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + lookMs;
+    this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
     const dead = new DeadLetters(queueName(file.name, part), file.queue, parts);
-    this.#dead = dead;
+    this.#deadLetters = dead;
     this.#receiver = new Receiver(file, parts, dead, progress.origin);
-    this.#alarm = new Alarm(clock, () => this.#look());
+    this.#alarm = new Alarm(clock, () => this.#check());
     const findLinks = (): ServerLinks | undefined => (this.#hasLease() ? this.#links : undefined);
     const onProgress = (): void => {
       this.#isChanged = true;
       this.#progressListeners.tell();
-      this.#alarm.set(clock.now() + Math.min(lookMs, saveMs + this.#openSpans / spansPerMs));
+      this.#alarm.set(clock.now() + Math.min(checkIntervalMs, saveDelayMs + this.#openSpans / spansPerMs));
     };
     this.#sender = new Sender(file, { ...parts, leader, dead, findLinks, onProgress }, progress);
-    this.#look();
+    this.#check();
   }
 
   info(): BridgePartInfo {
     const health = this.#links?.failover.health();
-    const error = this.#findTrouble();
+    const error = this.#findWriteError();
     return {
       part: this.#part,
       node: this.#parts.self,
       state: this.#state(),
       ...(error === undefined ? {} : { trouble: error }),
       queue: queueName(this.file.name, this.#part),
-      deadLetters: this.#dead.name,
+      deadLetters: this.#deadLetters.name,
       counters: this.#sender.window.counters(this.leader.log.end),
       servers: this.file.servers.map(({ label }, index) => ({
         url: label,
@@ -163,9 +163,9 @@ export class PartRunner {
     return { kind: 'bridge', name: this.file.name, waiting: waiting + inFlight, findOldestMs };
   }
 
-  /** The reason why the part cannot write, if that has lasted for `troubleMs`. */
+  /** The reason why the part cannot write, if that has lasted for `errorGraceMs`. */
   get lastingWriteError(): string | undefined {
-    return this.#parts.clock.now() - this.#workedMs < troubleMs ? undefined : this.#findTrouble();
+    return this.#parts.clock.now() - this.#lastHealthyMs < errorGraceMs ? undefined : this.#findWriteError();
   }
 
   queueState(): QueueState {
@@ -181,18 +181,18 @@ export class PartRunner {
   }
 
   /**
-   * Waits until the messages that are now in the queue are finished. With `passesWaiting`, keys that the connector has
+   * Waits until the messages that are now in the queue are finished. With `ignoresWaitingKeys`, keys that the connector has
    * put on hold are ignored.
    */
-  async awaitSent(timeoutMs: number, passesWaiting: boolean): Promise<SentState> {
+  async awaitSent(timeoutMs: number, ignoresWaitingKeys: boolean): Promise<SentState> {
     const { clock } = this.#parts;
     const { end } = this.leader.log;
     const { window } = this.#sender;
-    const leftOut = (): ReadonlySet<string> => (passesWaiting ? window.waitingKeys : new Set());
+    const excludedKeys = (): ReadonlySet<string> => (ignoresWaitingKeys ? window.waitingKeys : new Set());
     const waitMs = this.#isPaused || this.lastingWriteError !== undefined ? 0 : timeoutMs;
     const listen = (listener: () => void): Unlisten => this.#progressListeners.add(listener);
-    await waitUntil(clock, waitMs, () => window.findOldest(leftOut()) >= end, listen);
-    const waiting = leftOut();
+    await waitUntil(clock, waitMs, () => window.findOldest(excludedKeys()) >= end, listen);
+    const waiting = excludedKeys();
     const [from, waitingKeys] = [
       window.findOldest(waiting),
       [...new Set([...waiting, ...(this.file.endState?.keys ?? [])])],
@@ -206,8 +206,8 @@ export class PartRunner {
 
   /** Finds the queued retained messages for another bridge that is about to subscribe to these filters. */
   async readRetained(filters: readonly string[], cancel: CancelToken): Promise<FoundRetained | undefined> {
-    const wanted = this.file.connector.selectRetained?.(filters);
-    return wanted && readRetained(this.#backlog(), wanted, cancel, topicCharsMax);
+    const selector = this.file.connector.selectRetained?.(filters);
+    return selector && readRetained(this.#backlog(), selector, cancel, topicCharsMax);
   }
 
   /** Moves the oldest failing message to the dead letters. Resolves with the number of skipped messages. */
@@ -233,7 +233,7 @@ export class PartRunner {
     this.#isReplaying = true;
     let count = 0;
     try {
-      for await (const { letters, next } of this.#dead.read(this.#progress.replay)) {
+      for await (const { letters, next } of this.#deadLetters.read(this.#progress.replay)) {
         await this.#replayGroup(letters);
         this.#progress = { ...this.#progress, replay: next };
         await this.#save();
@@ -248,12 +248,12 @@ export class PartRunner {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#alarm.stop();
-    this.#clearConcern?.();
+    this.#clearWarning?.();
     this.#connectOrClose();
     await this.#closing;
     this.#sender.stop();
     this.#receiver.stop();
-    this.#dead.stop();
+    this.#deadLetters.stop();
     if (this.#isLeader()) {
       await within(this.#parts.clock, drainMs, this.#save()).catch((error: unknown) => this.#warnUnsaved(error));
     }
@@ -280,7 +280,7 @@ export class PartRunner {
   }
 
   /** Returns the server's error if messages cannot be written. */
-  #findTrouble(): string | undefined {
+  #findWriteError(): string | undefined {
     const links = this.#links;
     const { trouble } = this.#sender.window;
     if (links === undefined) return undefined;
@@ -288,25 +288,25 @@ export class PartRunner {
     return trouble === undefined ? links.lastError : this.file.secrets.describe(trouble);
   }
 
-  #showTrouble(): void {
+  #updateWarning(): void {
     const { clock, concerns, name } = this.#parts;
-    if (this.#findTrouble() === undefined) this.#workedMs = clock.now();
-    const trouble = this.lastingWriteError;
-    if (trouble === undefined || !this.#hasBacklog) return this.#clearConcern?.();
-    this.#clearConcern = concerns.raise({
+    if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
+    const writeError = this.lastingWriteError;
+    if (writeError === undefined || !this.#hasBacklog) return this.#clearWarning?.();
+    this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',
       subject: `bridge ${name}, part ${this.#part}`,
-      message: `it cannot write: ${trouble}`,
+      message: `it cannot write: ${writeError}`,
       remedy: `check its server; the messages wait in the queue. If one message is the cause, use scalebus bridge skip ${name}`,
     });
   }
 
-  #look(): void {
-    this.#alarm.set(this.#parts.clock.now() + lookMs);
+  #check(): void {
+    this.#alarm.set(this.#parts.clock.now() + checkIntervalMs);
     this.#sender.skip(this.leader.log.first, 'queue-limit');
     this.#connectOrClose();
-    this.#showTrouble();
+    this.#updateWarning();
     if (this.#isSaving || !this.#isLeader() || !(this.#isChanged || this.leader.isStrict)) return;
     this.#isSaving = true;
     void this.#save()
@@ -372,7 +372,7 @@ export class PartRunner {
       part: this.#part,
       origin: this.#progress.origin,
       deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
-      findRetained: (wanted, cancel) => this.#findRetained(wanted, cancel),
+      findRetained: (selector, cancel) => this.#findRetained(selector, cancel),
       onRepeated: (count) => this.#sender.window.countRepeated(count),
       onOpen: () => this.#sender.run(),
       onClosed: () => this.#sender.window.recall(),
@@ -384,12 +384,12 @@ export class PartRunner {
     return { file: this.file, parts: this.#parts, leader: this.leader, past: this.#progress.past, progress };
   }
 
-  async #findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
+  async #findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
     const { file } = this;
     const { place } = file;
-    const { filters } = wanted;
+    const { filters } = selector;
     const [own, others] = await Promise.all([
-      file.forwards.length === 0 ? undefined : findWaitingRetained(this.#backlog(), wanted, cancel),
+      file.forwards.length === 0 ? undefined : findWaitingRetained(this.#backlog(), selector, cancel),
       place === undefined || filters === undefined
         ? []
         : findRetainedOfOthers({ file, parts: this.#parts, place, filters, cancel }),

@@ -26,10 +26,10 @@ export class QueueWriter {
    * Number of waiting records up to and including the last one that the stream may already have. While it is above 0,
    * appends must check for duplicate ids.
    */
-  #doubtful = 0;
+  #possibleDuplicates = 0;
   /** The append of the most recent record. */
   #newest: Promise<unknown> | undefined;
-  #clearConcern: (() => void) | undefined;
+  #clearWarning: (() => void) | undefined;
   #isStopped = false;
 
   constructor(stream: string, parts: BridgeParts) {
@@ -53,7 +53,7 @@ export class QueueWriter {
     intake.arriving += 1;
     this.#count += 1;
     this.#bytes += record.value.length;
-    if (mayRepeat) this.#doubtful = this.#count;
+    if (mayRepeat) this.#possibleDuplicates = this.#count;
     this.#newest = this.#queue.append(record);
     return this.#newest;
   }
@@ -72,7 +72,7 @@ export class QueueWriter {
   /** Stops retrying, which drops the records that are not stored yet. */
   stop(): void {
     this.#isStopped = true;
-    this.#clearConcern?.();
+    this.#clearWarning?.();
   }
 
   async #store(records: readonly NewRecord[], send: () => Promise<Results>): Promise<Results> {
@@ -81,26 +81,26 @@ export class QueueWriter {
     const refusals = resultsToErrors(results);
     for (const { value } of records) this.#bytes -= value.length;
     this.#count -= records.length;
-    this.#doubtful = Math.max(0, this.#doubtful - records.length);
+    this.#possibleDuplicates = Math.max(0, this.#possibleDuplicates - records.length);
     intake.arriving -= records.length;
     intake.missed += refusals.length;
     const [error] = refusals;
     if (error !== undefined) {
       log.warn('the queue of a bridge did not take messages', { bridge, count: refusals.length, error: error.message });
     }
-    this.#showDiskFault(refusals);
+    this.#updateDiskWarning(refusals);
     return results;
   }
 
-  #showDiskFault(refusals: readonly ClusterError[]): void {
+  #updateDiskWarning(refusals: readonly ClusterError[]): void {
     const { concerns, name } = this.#parts;
-    const fault = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
-    if (fault === undefined || this.#isStopped) return this.#clearConcern?.();
-    this.#clearConcern = concerns.raise({
+    const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
+    if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();
+    this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',
       subject: `bridge ${name}, stream ${this.#stream}`,
-      message: `it has refused the last messages: ${withoutCode(fault.message)}`,
+      message: `it has refused the last messages: ${withoutCode(diskError.message)}`,
       remedy: 'check the limits of the stream and the disk of its node; the bridge continues when there is free space',
     });
   }
@@ -111,14 +111,16 @@ export class QueueWriter {
       records.map(() => ({ error: ClusterError.from(error, 'unavailable') }));
     const plan = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
     const ended = await retryWhile(clock, plan, async (attempt) => {
-      const isNew = attempt === 1 && this.#doubtful === 0;
+      const isNew = attempt === 1 && this.#possibleDuplicates === 0;
       const results = await (isNew ? queues.appendNew(this.#stream, records, send) : send()).catch(refuseAll);
-      const passing = resultsToErrors(results).find((error) => !isBadMessage(error) && !refusalCodes.has(error.code));
-      if (passing === undefined) return results;
+      const transientError = resultsToErrors(results).find(
+        (error) => !isBadMessage(error) && !refusalCodes.has(error.code),
+      );
+      if (transientError === undefined) return results;
       if (attempt === 130) {
-        log.warn('messages wait in memory for the queue of a bridge', { bridge, error: passing.message });
+        log.warn('messages wait in memory for the queue of a bridge', { bridge, error: transientError.message });
       }
-      throw passing;
+      throw transientError;
     });
     return ended ?? refuseAll(new ClusterError('stopped', `bridge ${bridge} has stopped`));
   }

@@ -16,7 +16,7 @@ import {
   readHops,
   readRouteMark,
   routeHeader,
-  routeMarkToText,
+  routeMarkToString,
   withoutHeaders,
 } from './machine/marks.js';
 import { joinTraits } from './machine/past-forwards.js';
@@ -30,16 +30,16 @@ import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { mayAddOnce, type Route } from './file/read-routes.js';
+import { mayEndOwnLoop, type Route } from './file/read-routes.js';
 
 /**
  * Maximum number of messages that are published concurrently. This many fit into the queue of a subscription with
  * default options.
  */
-const togetherMax = 256;
+const concurrencyMax = 256;
 /** Number of message ids in each of the two generations of the deduplication cache. */
 const idsMax = 50_000;
-const keepRetryMaxMs = 2000;
+const retryDelayMaxMs = 2000;
 /**
  * Size limits of a dead letter, which leave space for the bridge's own headers. A letter that does not fit would block
  * its subscription forever.
@@ -62,22 +62,22 @@ const topicHeader = 'scalebus-remote-topic';
 export class Receiver {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
-  readonly #dead: DeadLetters;
+  readonly #deadLetters: DeadLetters;
   readonly #origin: string;
   readonly #ids = new BoundedMap<string, true>(idsMax);
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   #isStopped = false;
 
   constructor(file: BridgeFile, parts: BridgeParts, dead: DeadLetters, origin: string) {
     this.#file = file;
     this.#parts = parts;
-    this.#dead = dead;
+    this.#deadLetters = dead;
     this.#origin = origin;
   }
 
   /** Resolves when the messages may be acknowledged to the server. */
   deliver(batch: readonly ReceivedMessage[]): Promise<void> {
-    return this.#inTurn(() => this.#deliverAll(batch));
+    return this.#serialize(() => this.#deliverAll(batch));
   }
 
   /** Publishes dead letters again. A letter whose subscription is gone stays a dead letter. */
@@ -89,7 +89,7 @@ export class Receiver {
       const { index, among } = readRouteMark(headers);
       const route = among === undefined || index < 0 ? index : followRoute(among.split(','), index, after);
       if (route === undefined) {
-        await this.#dead.add(
+        await this.#deadLetters.add(
           letter,
           'its subscription was removed, or has changed too much: put it back as it was, and replay',
         );
@@ -111,10 +111,10 @@ export class Receiver {
   }
 
   async #deliverAll(batch: readonly ReceivedMessage[]): Promise<void> {
-    for (let start = 0; start < batch.length; start += togetherMax) {
+    for (let start = 0; start < batch.length; start += concurrencyMax) {
       while (!this.#isStopped && !this.#parts.canPublish()) await sleep(this.#parts.clock, 100);
       this.#checkRunning();
-      await Promise.all(batch.slice(start, start + togetherMax).map((message) => this.#take(message)));
+      await Promise.all(batch.slice(start, start + concurrencyMax).map((message) => this.#take(message)));
     }
   }
 
@@ -135,7 +135,7 @@ export class Receiver {
       } catch (error) {
         this.#ids.delete(id ?? '');
         this.#checkRunning();
-        await this.#bury(message, error);
+        await this.#deadLetter(message, error);
       }
     }
   }
@@ -163,22 +163,22 @@ export class Receiver {
     const options = key === undefined ? { headers } : { headers, key };
     const { sinks } = this.#parts;
     if (sinks !== undefined && this.#file.ack !== 'received') {
-      return (await this.#keep(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
+      return (await this.#publishDurably(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
     }
-    const { local, nodes, groups } = await this.#confirm(topic, value, options);
+    const { local, nodes, groups } = await this.#publishConfirmed(topic, value, options);
     return local + nodes + groups > 0 ? 'published' : 'unheard';
   }
 
   /** Returns the server (`place`) to which no bridge may send this subscription's messages back. */
   #findPlace(route: Route): string | undefined {
-    return mayAddOnce(route) ? undefined : this.#file.place;
+    return mayEndOwnLoop(route) ? undefined : this.#file.place;
   }
 
   /**
    * Publishes with replication, and retries until the event is stored or finally rejected. Only a rejection causes a
    * dead letter. Returns the number of receivers.
    */
-  async #keep(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
+  async #publishDurably(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
     const { clock, newId } = this.#parts;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
     const id = newId();
@@ -186,7 +186,7 @@ export class Receiver {
       const outcome = await sinks.keep(topic, value, { ...options, id, level: 'handled', timeoutMs });
       if (outcome.kind === 'kept') return outcome.reached;
       if (outcome.kind === 'refused') throw outcome.error;
-      await sleep(clock, Math.min(keepRetryMaxMs, retryDelayMs(sending, attempt)));
+      await sleep(clock, Math.min(retryDelayMaxMs, retryDelayMs(sending, attempt)));
       this.#checkRunning();
     }
   }
@@ -195,7 +195,7 @@ export class Receiver {
    * Publishes without replication. A lost node is retried. A handler that throws is not, because all later messages
    * would have to wait.
    */
-  async #confirm(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
+  async #publishConfirmed(topic: string, value: unknown, options: PublishOptions): Promise<Receipt> {
     const { bus, clock } = this.#parts;
     const { ack, ackTimeoutMs, sending } = this.#file;
     if (ack === 'received') return bus.publish(topic, value, options);
@@ -206,8 +206,8 @@ export class Receiver {
         timeoutMs: ackTimeoutMs,
       });
       const { missing, dropped, confirmed } = report;
-      const isHeard = attempt === 1 || confirmed.length + report.local > 0;
-      if (missing.length + dropped === 0 && isHeard) return report;
+      const isReceived = attempt === 1 || confirmed.length + report.local > 0;
+      if (missing.length + dropped === 0 && isReceived) return report;
       if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
         throw new Error(`${topic} was not handled${missing.map(({ node, why }) => `; ${node}: ${why}`).join('')}`);
       }
@@ -216,33 +216,34 @@ export class Receiver {
     }
   }
 
-  async #bury(message: ReceivedMessage, error: unknown): Promise<void> {
+  async #deadLetter(message: ReceivedMessage, error: unknown): Promise<void> {
     const { self, name, received } = this.#parts;
     const { key, route, topic, payload } = message;
     // The message may have failed because of its headers, so only copy those that fit.
     let bytes = 0;
-    const kept = Object.entries(headersOf(message))
+    const fitting = Object.entries(headersOf(message))
       .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
     // A truncated or unreadable message gets no route, so a replay does not publish it.
-    const isCut = payload.length > letterBytesMax;
+    const isTruncated = payload.length > letterBytesMax;
     const among = joinTraits(this.#file.subscriptions);
-    const mark = routeMarkToText({
+    const mark = routeMarkToString({
       kind: 'received',
-      index: isCut || message.unreadable !== undefined ? -1 : route,
+      index: isTruncated || message.unreadable !== undefined ? -1 : route,
       waiter: '',
       among,
     });
-    const headers = { ...Object.fromEntries(kept), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
+    const headers = { ...Object.fromEntries(fitting), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
     const letter = {
       topic: `/bridge/${name}/received`,
-      value: isCut ? payload.subarray(0, 1024) : payload,
+      value: isTruncated ? payload.subarray(0, 1024) : payload,
       source: self,
       headers,
     };
-    await this.#dead.add(
+    await this.#deadLetters.add(
       key !== undefined && fits(key) ? { ...letter, key } : letter,
-      this.#file.secrets.describe(error) + (isCut ? `; only the beginning of its ${payload.length} bytes is kept` : ''),
+      this.#file.secrets.describe(error) +
+        (isTruncated ? `; only the beginning of its ${payload.length} bytes is kept` : ''),
     );
     received.dead += 1;
   }

@@ -5,7 +5,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import { Alarm } from '../../base/time/alarm.js';
 import { sleep } from '../../base/time/waiting.js';
 import { toOrigin } from './machine/marks.js';
-import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
+import { bytesToProgress, fitProgress, initialProgress, type Progress } from './machine/progress.js';
 import { type BridgeDeps, type BridgeParts, type QueueLeader, queueName } from './bridge-parts.js';
 import { createNodeCounters, type NodeReport } from './bridge-reports.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -27,8 +27,8 @@ export class RunningBridge {
   readonly #preferences: (() => void)[] = [];
   #file: BridgeFile;
   /** The latest reconciliation of the queues and runners. Reconciliations run one at a time. */
-  #following: Promise<unknown> = Promise.resolve();
-  #clearConcern: (() => void) | undefined;
+  #reconciling: Promise<unknown> = Promise.resolve();
+  #clearWarning: (() => void) | undefined;
   #isStopped = false;
 
   constructor(file: BridgeFile, deps: BridgeDeps) {
@@ -41,7 +41,7 @@ export class RunningBridge {
       ...createNodeCounters(),
     };
     this.intake = new Intake(file, this.#parts);
-    this.#alarm = new Alarm(clock, () => void this.#follow());
+    this.#alarm = new Alarm(clock, () => void this.#reconcile());
     this.#unlisten = queues.listen(() => this.#alarm.set(clock.now()));
   }
 
@@ -59,7 +59,7 @@ export class RunningBridge {
       );
     }
     this.#file = file;
-    await Promise.all([this.intake.use(file), this.#follow()]);
+    await Promise.all([this.intake.use(file), this.#reconcile()]);
   }
 
   report(): NodeReport {
@@ -80,19 +80,19 @@ export class RunningBridge {
     this.#isStopped = true;
     this.#alarm.stop();
     this.#unlisten();
-    this.#clearConcern?.();
+    this.#clearWarning?.();
     await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
     this.runners.clear();
-    for (const end of this.#preferences.splice(0)) end();
+    for (const withdraw of this.#preferences.splice(0)) withdraw();
     this.intake.abandon();
   }
 
-  #follow(): Promise<unknown> {
-    this.#following = this.#following.then(() => this.#followAll());
-    return this.#following;
+  #reconcile(): Promise<unknown> {
+    this.#reconciling = this.#reconciling.then(() => this.#reconcileAll());
+    return this.#reconciling;
   }
 
-  async #followAll(): Promise<void> {
+  async #reconcileAll(): Promise<void> {
     const { queues, clock, concerns, log, name } = this.#parts;
     // Queues left over from a version with more parts are still drained.
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
@@ -101,10 +101,10 @@ export class RunningBridge {
       this.#preferences.push(this.#parts.preferAsLeader(queueName(name, this.#preferences.length)));
     }
     const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
-    const followed = await Promise.allSettled(Array.from({ length }, (_, part) => this.#followPart(part)));
-    const failed = [...made, ...followed].find((result) => result.status === 'rejected');
-    if (failed === undefined || this.#isStopped) return this.#clearConcern?.();
-    this.#clearConcern = concerns.raise({
+    const reconciled = await Promise.allSettled(Array.from({ length }, (_, part) => this.#reconcilePart(part)));
+    const failed = [...made, ...reconciled].find((result) => result.status === 'rejected');
+    if (failed === undefined || this.#isStopped) return this.#clearWarning?.();
+    this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',
       subject: `bridge ${name}`,
@@ -130,7 +130,7 @@ export class RunningBridge {
     if (isNeeded()) await queues.define(stream, this.#file.queue);
   }
 
-  async #followPart(part: number): Promise<void> {
+  async #reconcilePart(part: number): Promise<void> {
     const { queues, name } = this.#parts;
     const file = this.#file;
     const stream = queueName(name, part);
@@ -152,6 +152,6 @@ export class RunningBridge {
     const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
     if (stored?.queue === leader.log.id) return fitProgress(stored, leader.log.next);
     const { id = leader.log.id } = await (await queues.open(queueName(name, 0))).info();
-    return { ...noProgress, queue: leader.log.id, origin: toOrigin(id) };
+    return { ...initialProgress, queue: leader.log.id, origin: toOrigin(id) };
   }
 }

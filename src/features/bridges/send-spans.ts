@@ -7,14 +7,14 @@ export async function traceBatch(
   tracing: Tracing,
   bridge: string,
   batch: readonly BridgeMessage[],
-  answer: Promise<readonly BridgeFailure[]>,
+  response: Promise<readonly BridgeFailure[]>,
 ): Promise<readonly BridgeFailure[]> {
   const spans = batch.map(({ id, topic: remote, event: { topic, headers } }) => {
     if (headers['traceparent'] === undefined) return undefined;
     const attributes = { ...messagingAttributes('send', 'send', remote), 'messaging.message.id': id };
     return tracing.start({ name: `send ${bridge}`, kind: 'client', topic, headers, attributes });
   });
-  const failures = await answer.catch((error: unknown) => {
+  const failures = await response.catch((error: unknown) => {
     for (const span of spans) span?.end(error);
     throw error;
   });

@@ -4,9 +4,9 @@ import { Alarm } from '../../base/time/alarm.js';
 import { retryWhile } from '../../base/time/retry.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { sleep } from '../../base/time/waiting.js';
-import { readRouteMark, routeHeader, routeMarkToText } from './machine/marks.js';
+import { readRouteMark, routeHeader, routeMarkToString } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
-import { type GivenUp, SendWindow } from './machine/send-window.js';
+import { type DroppedMessage, SendWindow } from './machine/send-window.js';
 import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import type { BridgeDropReason } from './api/bridge-results.js';
 import type { StreamEvent } from '../../state/streams/api.js';
@@ -15,7 +15,7 @@ import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
 import { findCodecQueue } from '../../io/codec/codec-queue.js';
-import { findKeptBytes, Forwards, type Outgoing } from './forwards.js';
+import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
 export interface SenderParts extends BridgeParts {
@@ -26,7 +26,7 @@ export interface SenderParts extends BridgeParts {
   readonly onProgress: () => void;
 }
 
-const againMs = 2000;
+const retryDelayMs = 2000;
 
 /**
  * The driver of a part's `SendWindow`. It reads records from the queue while the window has capacity, maps them to
@@ -90,12 +90,12 @@ export class Sender {
   }
 
   /**
-   * Moves the oldest failed message to the dead letters, ignoring the keys in `leftOut`. Resolves with false if there
+   * Moves the oldest failed message to the dead letters, ignoring the keys in `excludedKeys`. Resolves with false if there
    * is none.
    */
-  async deadLetterOldest(leftOut: ReadonlySet<string>): Promise<boolean> {
-    const item = this.window.takeStuck(leftOut);
-    if (item !== undefined) await this.#bury({ item, reason: 'attempts', text: 'skipped on request' });
+  async deadLetterOldest(excludedKeys: ReadonlySet<string>): Promise<boolean> {
+    const item = this.window.takeStuck(excludedKeys);
+    if (item !== undefined) await this.#deadLetter({ item, reason: 'attempts', text: 'skipped on request' });
     return item?.stage === 'finished';
   }
 
@@ -107,7 +107,7 @@ export class Sender {
   ): Promise<void> {
     const { dead, self: source } = this.#parts;
     const among = this.#forwards.match(message.topic, true)[0]?.among;
-    const headers = { [routeHeader]: routeMarkToText({ kind: 'sent', index: 0, waiter: '', among }) };
+    const headers = { [routeHeader]: routeMarkToString({ kind: 'sent', index: 0, waiter: '', among }) };
     await dead.add({ ...message, source, headers }, `${reason}: ${this.#file.secrets.describe(text)}`);
     this.countDropped(reason, 1);
   }
@@ -144,7 +144,7 @@ export class Sender {
       log.error('a bridge cannot read its queue, and retries', { bridge, error });
       this.#reader?.close();
       this.#reader = undefined;
-      await sleep(clock, againMs);
+      await sleep(clock, retryDelayMs);
     }
     this.#isReading = false;
     this.run();
@@ -160,7 +160,7 @@ export class Sender {
       if (!('payload' in message)) return this.#takeLong(record, message);
       this.#add(nowMs, record, message);
     } catch (error) {
-      this.#refuse(nowMs, record, error);
+      this.#addUnmappable(nowMs, record, error);
     }
     return undefined;
   }
@@ -168,12 +168,12 @@ export class Sender {
   async #takeLong(record: StreamEvent, mapping: Sliced<BridgeMessage>): Promise<boolean> {
     const { clock } = this.#parts;
     // The queue may reach its limit and drop the record in the meantime.
-    const isWanted = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
+    const isNeeded = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
     try {
       const message = await findCodecQueue(clock).run(mapping);
-      if (isWanted()) this.#add(clock.now(), record, message);
+      if (isNeeded()) this.#add(clock.now(), record, message);
     } catch (error) {
-      if (isWanted()) this.#refuse(clock.now(), record, error);
+      if (isNeeded()) this.#addUnmappable(clock.now(), record, error);
     }
     // Sending copies the payload, so it gets its own time slice.
     await findCodecQueue(clock).awaitTurn();
@@ -186,7 +186,7 @@ export class Sender {
       key: message.key,
       route: message.route,
       bytes: message.payload.length,
-      keptBytes: findKeptBytes(record, message),
+      keptBytes: estimateRetainedBytes(record, message),
       attempts: 0,
       stage: 'new',
       record,
@@ -195,7 +195,7 @@ export class Sender {
     this.window.add(nowMs, item, true);
   }
 
-  #refuse(nowMs: number, record: StreamEvent, error: unknown): void {
+  #addUnmappable(nowMs: number, record: StreamEvent, error: unknown): void {
     const item: Outgoing = {
       sequence: record.sequence,
       key: '',
@@ -206,7 +206,7 @@ export class Sender {
       message: undefined,
     };
     this.window.add(nowMs, item, false);
-    void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
+    void this.#deadLetter({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
   }
 
   /**
@@ -223,30 +223,30 @@ export class Sender {
     }
     // A skipped message already has its receipt.
     const awaited = this.#file.ack === 'delivered' ? batch.filter(({ stage }) => stage === 'sent') : [];
-    for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
-    if (awaited.length > 0) this.#report(awaited.filter(({ stage }) => stage === 'finished'));
+    for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#deadLetter(givenUp);
+    if (awaited.length > 0) this.#sendReceipts(awaited.filter(({ stage }) => stage === 'finished'));
     onProgress();
-    const fault = this.window.takeFailoverError();
-    if (fault !== undefined) throw new ClusterError('unavailable', fault);
+    const serverError = this.window.takeFailoverError();
+    if (serverError !== undefined) throw new ClusterError('unavailable', serverError);
     this.run();
   }
 
-  async #bury({ item, reason, text }: GivenUp<Outgoing>): Promise<void> {
+  async #deadLetter({ item, reason, text }: DroppedMessage<Outgoing>): Promise<void> {
     const { dead, clock, log, name: bridge, onProgress } = this.#parts;
     const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
-    const isWanted = (): boolean => !this.#isStopped && item.stage !== 'finished';
+    const isNeeded = (): boolean => !this.#isStopped && item.stage !== 'finished';
     const onRetry = (error: unknown): void =>
       log.error('a bridge cannot store a dead letter, and retries', { bridge, error });
-    await retryWhile(clock, { budget: 'dead letters', pause: againMs, isWanted, onRetry }, async () => {
+    await retryWhile(clock, { budget: 'dead letters', pause: retryDelayMs, isWanted: isNeeded, onRetry }, async () => {
       await dead.add({ ...item.record, headers: this.#forwards.completeHeaders(item.record) }, failure);
       this.window.drop(item, reason);
-      this.#report([item], failure);
+      this.#sendReceipts([item], failure);
     });
     onProgress();
     this.run();
   }
 
-  #report(items: readonly Outgoing[], failure?: string): void {
+  #sendReceipts(items: readonly Outgoing[], failure?: string): void {
     const { sendReceipts, logger, name: bridge } = this.#parts;
     const byNode = new Map<string, Receipt[]>();
     for (const { record } of items) {

@@ -17,7 +17,7 @@ import type {
   WantedRetained,
 } from './api/bridge.js';
 import type { BridgeParts } from './bridge-parts.js';
-import { LeftSessions } from './left-sessions.js';
+import { StaleSessions } from './left-sessions.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
@@ -27,7 +27,7 @@ export interface LinkUser {
   readonly origin: string;
   /** Undefined if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
-  findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
+  findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
   readonly onRepeated: (count: number) => void;
   onOpen(): void;
   /** Called when the link has closed. Batches in flight will get no response. */
@@ -78,12 +78,12 @@ export class ServerLinks {
   readonly #user: LinkUser;
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
-  readonly #leftSessions: LeftSessions;
-  readonly #inTurn: Serializer;
+  readonly #staleSessions: StaleSessions;
+  readonly #serialize: Serializer;
   readonly #stopped = new CancelSource();
   readonly #effects: FailoverEffects = {
     connect: (server) => void this.#connect(server),
-    probe: (server) => void this.#inTurn(async () => (this.#stopped.cancelled ? undefined : this.#probe(server))),
+    probe: (server) => void this.#serialize(async () => (this.#stopped.cancelled ? undefined : this.#probe(server))),
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
@@ -98,8 +98,8 @@ export class ServerLinks {
     this.#user = user;
     this.failover = new Failover(file.servers.length, file.failover, parts.random);
     this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
-    this.#inTurn = file.connector.probesInTurn === true ? createSerializer() : (task) => task();
-    this.#leftSessions = new LeftSessions(file, parts, (...given) => this.#endSession(...given), this.#inTurn);
+    this.#serialize = file.connector.probesInTurn === true ? createSerializer() : (task) => task();
+    this.#staleSessions = new StaleSessions(file, parts, (...given) => this.#endSession(...given), this.#serialize);
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
     this.#tick();
   }
@@ -118,19 +118,19 @@ export class ServerLinks {
     return this.#lastError;
   }
 
-  /** Sends a batch. Either `onAnswer` or `onClosed` follows. If `onAnswer` throws, the server counts as failed. */
-  send(batch: readonly BridgeMessage[], onAnswer: (failures: readonly BridgeFailure[]) => void): void {
+  /** Sends a batch. Either `onResponse` or `onClosed` follows. If `onResponse` throws, the server counts as failed. */
+  send(batch: readonly BridgeMessage[], onResponse: (failures: readonly BridgeFailure[]) => void): void {
     const attempt = must(this.#attempt, 'the attempt of an open link');
     const link = must(attempt.link, 'an open link');
     const send = async (): Promise<void> => {
       attempt.hasSent = true;
       const sent = link.send(batch);
       const { bus, name } = this.#parts;
-      const answer =
+      const response =
         link.hasDeadlines === true ? sent : this.#within(this.#file.sendTimeoutMs, sent, attempt, 'no answer');
-      const failures = await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer));
+      const failures = await (bus.tracing === undefined ? response : traceBatch(bus.tracing, name, batch, response));
       if (this.#attempt === attempt && failures.length < batch.length) this.failover.delivered();
-      onAnswer(failures);
+      onResponse(failures);
       if (failures[0]?.kind === 'unclear' && failures.length === batch.length) return;
       this.#failedSenders = 0;
       this.#lastError = undefined;
@@ -170,7 +170,7 @@ export class ServerLinks {
     this.#tick();
     this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
     this.#user.onOpen();
-    if (this.#file.connector.endSession !== undefined) void this.#leftSessions.use(server, attempt.cancel);
+    if (this.#file.connector.endSession !== undefined) void this.#staleSessions.use(server, attempt.cancel);
   }
 
   async #endSession(left: number, active: number, cancel: CancelToken): Promise<boolean> {
@@ -286,8 +286,8 @@ export class ServerLinks {
       if (cancel.cancelled) throw new ClusterError('cancelled', 'the connection is no longer needed');
       return connection;
     };
-    const findRetained: BridgeContext['findRetained'] = (wanted) => this.#user.findRetained(wanted, cancel);
-    const onWait = (words: string): void => void (wait.words = words);
+    const findRetained: BridgeContext['findRetained'] = (selector) => this.#user.findRetained(selector, cancel);
+    const onWait = (description: string): void => void (wait.words = description);
     return {
       clock,
       logger,

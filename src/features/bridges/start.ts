@@ -1,7 +1,7 @@
 import type { FeatureHost } from '../../host/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import type { RuleFunctions } from '../../expression/api.js';
-import { ownEndsOf, type RunningBridges } from './load-bridges.js';
+import { customConnectorsOf, type RunningBridges } from './load-bridges.js';
 import { NodeBridges } from './node-bridges.js';
 
 /** Lets a node run bridges, and serve queries about all bridges of the cluster. */
@@ -11,6 +11,6 @@ export async function start(
   const { streams } = await host.use(streamsFeature);
   const { functions = {} } = host.options.resources;
   const { secrets } = host.environment;
-  const bridges = new NodeBridges({ node: host, streams, secrets, functions, connectors: ownEndsOf(host) });
+  const bridges = new NodeBridges({ node: host, streams, secrets, functions, connectors: customConnectorsOf(host) });
   return { bridges, stop: () => bridges.stopAll() };
 }

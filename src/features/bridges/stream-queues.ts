@@ -40,7 +40,7 @@ export function createQueues(streams: NodeStreams): Queues {
     createAppendQueue: (name, store) => streams.createAppendQueue(name, store),
     appendNew: (name, records, elsewhere = () => streams.hostOf(name).append(name, records)) => {
       const hosted = local?.findHosted(name);
-      return hosted === undefined ? elsewhere() : writeHere(hosted, records);
+      return hosted === undefined ? elsewhere() : writeLocally(hosted, records);
     },
   };
 }
@@ -49,7 +49,7 @@ export function createQueues(streams: NodeStreams): Queues {
  * Appends on the local leader, without the index of ids. Nobody reads the receipts, so all records share that of the
  * last one.
  */
-async function writeHere({ leader }: HostedStream, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+async function writeLocally({ leader }: HostedStream, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
   const receipt = { sequence: 0, repeated: false };
   const results = records.map((record) => {
     try {
@@ -87,11 +87,11 @@ function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStre
         if (chunk === undefined) return undefined;
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
-        for (const piece of batchesToSlices(chunk.batches)) {
-          const decoding = readingCapacity?.prepareLarge(reader, piece, () => isOpen);
+        for (const slice of batchesToSlices(chunk.batches)) {
+          const decoding = readingCapacity?.prepareLarge(reader, slice, () => isOpen);
           if (decoding !== undefined) await decoding;
           if (!isOpen) return undefined;
-          for (const batch of piece) reader.read(batch, add, add);
+          for (const batch of slice) reader.read(batch, add, add);
         }
         return entries;
       };

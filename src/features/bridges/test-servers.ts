@@ -40,7 +40,7 @@ async function testServer(
   let waitsFor = '';
   const context = {
     ...createContext(deps, timeoutMs, cancel),
-    onWait: (words: string) => void (waitsFor = `: ${words}`),
+    onWait: (description: string) => void (waitsFor = `: ${description}`),
   };
   const test = async (): Promise<string | undefined> => {
     const server = await open(file, entry);
@@ -51,8 +51,9 @@ async function testServer(
     await (connector.probe?.(server, context) ?? (await connector.connect(server, context)).close());
     return undefined;
   };
-  const toLate = (): Error => new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms${waitsFor}`);
-  const result = await within(clock, timeoutMs, test(), toLate).then(
+  const toTimeoutError = (): Error =>
+    new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms${waitsFor}`);
+  const result = await within(clock, timeoutMs, test(), toTimeoutError).then(
     (note) => ({ isReached: true, ...(note !== undefined && { note: secrets.describe(note) }) }),
     (error: unknown) => ({ isReached: false, note: secrets.describe(error) }),
   );

@@ -27,23 +27,23 @@ interface Wait {
 }
 
 const topicsMax = 100_000;
-const lookMs = 20;
+const pollIntervalMs = 20;
 
 /**
- * Finds the retained messages in the queue that `wanted` selects, with a promise that resolves once they are sent.
+ * Finds the retained messages in the queue that `selector` selects, with a promise that resolves once they are sent.
  * Resolves with `undefined` if there are none.
  */
 export async function findWaitingRetained(
   backlog: Backlog,
-  wanted: WantedRetained,
+  selector: WantedRetained,
   cancel: CancelToken,
 ): Promise<WaitingRetained | undefined> {
-  const found = await readRetained(backlog, wanted, cancel);
+  const found = await readRetained(backlog, selector, cancel);
   if (found === undefined) return undefined;
   const { file, parts, progress } = backlog;
   const findOldest = (): number => oldestOf(progress());
   const sent = untilSent(
-    { parts, last: found.last, findOldest, pollIntervalMs: lookMs, standstillMs: file.sendTimeoutMs },
+    { parts, last: found.last, findOldest, pollIntervalMs, standstillMs: file.sendTimeoutMs },
     cancel,
   );
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
@@ -52,7 +52,7 @@ export async function findWaitingRetained(
 /** Like `findWaitingRetained`, without the promise. `charsMax` limits the total length of the topics. */
 export async function readRetained(
   backlog: Backlog,
-  wanted: WantedRetained,
+  selector: WantedRetained,
   cancel: CancelToken,
   charsMax = Infinity,
 ): Promise<FoundRetained | undefined> {
@@ -61,9 +61,9 @@ export async function readRetained(
   let [last, chars, isPartial] = [0, 0, false];
   for await (const records of readWaiting(backlog, cancel)) {
     for (const record of records) {
-      if (!wanted.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
+      if (!selector.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
       const message = await findMessage(backlog.parts.clock, forwards, record);
-      if (message === undefined || !wanted.has(message)) continue;
+      if (message === undefined || !selector.has(message)) continue;
       last = record.sequence;
       if (topics.has(message.topic)) continue;
       chars += message.topic.length;

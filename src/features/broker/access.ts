@@ -48,7 +48,7 @@ export const badCredentials: Extract<BrokerAdmission, { readonly kind: 'refused'
 };
 
 /** The permissions of a superuser, whom the ACL file does not limit. */
-export const allRights: BrokerRights = { mayPublish: () => true, maySubscribe: () => true, mayRead: () => true };
+export const allPermissions: BrokerRights = { mayPublish: () => true, maySubscribe: () => true, mayRead: () => true };
 
 /** One method of enhanced authentication (MQTT 5, 4.12), such as SCRAM. It begins an exchange for each client that names it. */
 export type BrokerAuthMethod = (attempt: ConnectAttempt) => BrokerAuthExchange;

@@ -8,45 +8,45 @@ import {
   type BrokerGrant,
   nextLogin,
 } from './access.js';
-import type { Admitted, Login, LoginAnswer } from './access/admitted.js';
+import type { Admitted, Login, LoginResult } from './access/admitted.js';
 import { Principal } from '../../cluster/access/principal.js';
 
 /**
  * Calls a login, which may be application code, and validates its result. An exception or an invalid result becomes a
  * refusal.
  */
-export async function askAccess(
+export async function callLogin(
   authenticate: Login,
   attempt: ConnectAttempt,
   logger: Pick<Logger, 'error'>,
-): Promise<LoginAnswer> {
-  const answer = await ask(() => authenticate(attempt), attempt, logger);
-  if (readField(answer, 'kind') === 'next') return nextLogin;
+): Promise<LoginResult> {
+  const result = await callHook(() => authenticate(attempt), attempt, logger);
+  if (readField(result, 'kind') === 'next') return nextLogin;
   // Only a built-in login can create a `Principal`, so this result is trusted.
-  if (isAdmitted(answer)) return answer;
-  return isAdmission(answer) ? guard(answer, attempt, logger) : refuse(answer, attempt, logger);
+  if (isAdmitted(result)) return result;
+  return isAdmission(result) ? guard(result, attempt, logger) : refuse(result, attempt, logger);
 }
 
-function isAdmitted(answer: unknown): answer is Admitted {
-  return readField(answer, 'principal') instanceof Principal && readField(answer, 'kind') === 'admitted';
+function isAdmitted(result: unknown): result is Admitted {
+  return readField(result, 'principal') instanceof Principal && readField(result, 'kind') === 'admitted';
 }
 
-/** Runs the next step of an enhanced authentication exchange, and validates the result like `askAccess`. */
-export async function askExchange(
+/** Runs the next step of an enhanced authentication exchange, and validates the result like `callLogin`. */
+export async function callExchange(
   exchange: BrokerAuthExchange,
   data: Uint8Array | undefined,
   attempt: ConnectAttempt,
   logger: Pick<Logger, 'error'>,
 ): Promise<BrokerAuthStep> {
-  const answer = await ask(() => exchange(data), attempt, logger);
-  if (isContinuation(answer)) return answer;
-  if (!isAdmission(answer)) return refuse(answer, attempt, logger);
-  const last: unknown = Reflect.get(answer, 'data');
-  return { ...guard(answer, attempt, logger), ...(last instanceof Uint8Array ? { data: last } : {}) };
+  const result = await callHook(() => exchange(data), attempt, logger);
+  if (isContinuation(result)) return result;
+  if (!isAdmission(result)) return refuse(result, attempt, logger);
+  const last: unknown = Reflect.get(result, 'data');
+  return { ...guard(result, attempt, logger), ...(last instanceof Uint8Array ? { data: last } : {}) };
 }
 
 /** Returns the result of a hook. If the hook throws, logs the error and returns `failed`. */
-async function ask(
+async function callHook(
   hook: () => unknown,
   { clientId, remote }: ConnectAttempt,
   logger: Pick<Logger, 'error'>,
@@ -61,8 +61,8 @@ async function ask(
 
 const failed = Symbol('failed');
 
-function refuse(answer: unknown, { clientId, remote }: ConnectAttempt, logger: Pick<Logger, 'error'>): BrokerAdmission {
-  if (answer !== failed) {
+function refuse(result: unknown, { clientId, remote }: ConnectAttempt, logger: Pick<Logger, 'error'>): BrokerAdmission {
+  if (result !== failed) {
     logger.error('the authenticate hook returned neither an admission nor a refusal', { clientId, remote });
   }
   return { kind: 'refused', reason: 'unavailable' };
@@ -75,13 +75,15 @@ function guard(
   logger: Pick<Logger, 'error'>,
 ): BrokerAdmission {
   if (admission.kind === 'refused') return admission;
-  const protect = (name: (typeof rights)[number]): ((subject: unknown, group?: unknown) => boolean) | undefined => {
+  const protect = (
+    name: (typeof permissionFields)[number],
+  ): ((subject: unknown, group?: unknown) => boolean) | undefined => {
     const decide = admission[name];
     if (decide === undefined) return undefined;
     return (subject, group) => {
       try {
-        const answer: unknown = Reflect.apply(decide, admission, [subject, group]);
-        if (typeof answer === 'boolean') return answer;
+        const result: unknown = Reflect.apply(decide, admission, [subject, group]);
+        if (typeof result === 'boolean') return result;
         // A promise is truthy, and would allow every topic.
         logger.error('a function of an admission must return true or false at once', { name, clientId, remote });
       } catch (error) {
@@ -97,11 +99,11 @@ function guard(
   const { user, pass } = admission;
   if (pass !== undefined) guarded.pass = pass;
   if (user !== undefined) guarded.user = user;
-  for (const name of numbers) {
+  for (const name of numberFields) {
     const amount = admission[name];
     if (amount !== undefined) guarded[name] = amount;
   }
-  for (const name of rights) {
+  for (const name of permissionFields) {
     const safe = protect(name);
     if (safe !== undefined) guarded[name] = safe;
   }
@@ -109,22 +111,22 @@ function guard(
 }
 
 /** Validates the result of a hook. JavaScript code can return anything, such as `undefined` for an unknown user. */
-function isAdmission(answer: unknown): answer is BrokerAdmission {
-  if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
-  if (answer.kind === 'refused') return 'reason' in answer && refusals.has(answer.reason);
-  const user = readField(answer, 'user');
+function isAdmission(result: unknown): result is BrokerAdmission {
+  if (typeof result !== 'object' || result === null || !('kind' in result)) return false;
+  if (result.kind === 'refused') return 'reason' in result && refusals.has(result.reason);
+  const user = readField(result, 'user');
   if (user !== undefined && typeof user !== 'string') return false;
-  if (!numbers.every((name) => isOptionalAmount(readField(answer, name)))) return false;
-  return answer.kind === 'admitted' && rights.every((name) => isOptionalFunction(Reflect.get(answer, name)));
+  if (!numberFields.every((name) => isOptionalAmount(readField(result, name)))) return false;
+  return result.kind === 'admitted' && permissionFields.every((name) => isOptionalFunction(Reflect.get(result, name)));
 }
 
-function isContinuation(answer: unknown): answer is BrokerAuthStep & { readonly kind: 'continue' } {
-  if (typeof answer !== 'object' || answer === null || !('kind' in answer) || !('data' in answer)) return false;
-  return answer.kind === 'continue' && answer.data instanceof Uint8Array;
+function isContinuation(result: unknown): result is BrokerAuthStep & { readonly kind: 'continue' } {
+  if (typeof result !== 'object' || result === null || !('kind' in result) || !('data' in result)) return false;
+  return result.kind === 'continue' && result.data instanceof Uint8Array;
 }
 
-const rights = ['mayPublish', 'maySubscribe', 'mayRead', 'allows'] as const;
-const numbers = ['untilMs', 'packetsPerSecondMax', 'bytesPerSecondMax'] as const;
+const permissionFields = ['mayPublish', 'maySubscribe', 'mayRead', 'allows'] as const;
+const numberFields = ['untilMs', 'packetsPerSecondMax', 'bytesPerSecondMax'] as const;
 const refusals: ReadonlySet<unknown> = new Set(['bad-credentials', 'not-authorized', 'unavailable', 'banned']);
 
 function isOptionalFunction(value: unknown): boolean {

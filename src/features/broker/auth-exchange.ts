@@ -8,13 +8,13 @@ import type { Verdict } from './access/admitted.js';
 type Outcome = Verdict & { readonly data?: Uint8Array };
 
 /** Gets the next step of an exchange from the application. Never rejects. */
-export type AskStep = (
+export type NextAuthStep = (
   data: Uint8Array | undefined,
 ) => Promise<Extract<BrokerAuthStep, { readonly kind: 'continue' }> | Outcome>;
 
 export interface AuthExchangeDeps {
   readonly method: string;
-  readonly nextStep: AskStep;
+  readonly nextStep: NextAuthStep;
   readonly send: (packet: Uint8Array) => void;
   /** Called when the client has been admitted or refused. */
   readonly onEnd: (outcome: Outcome) => void;
@@ -39,7 +39,7 @@ export class AuthExchange {
 
   /** Starts the exchange with the data of a CONNECT, or of an AUTH that requests re-authentication. */
   async begin(data: Uint8Array | undefined): Promise<void> {
-    await this.#ask(data);
+    await this.#step(data);
   }
 
   /** Handles the client's next AUTH. Returns false if the packet does not continue this exchange. */
@@ -47,11 +47,11 @@ export class AuthExchange {
     const { method } = this.#deps;
     const isNext = this.#state === 'waiting' && code === codes.continueAuthentication;
     if (!isNext || properties.authMethod !== method) return false;
-    void this.#ask(properties.authData);
+    void this.#step(properties.authData);
     return true;
   }
 
-  async #ask(data: Uint8Array | undefined): Promise<void> {
+  async #step(data: Uint8Array | undefined): Promise<void> {
     const { method, nextStep, send, onEnd } = this.#deps;
     this.#state = 'asking';
     const step = await nextStep(data);

@@ -23,18 +23,18 @@ import { findPacketFiltersMax, SubscriptionRequests } from './subscription-reque
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { DeviceView } from './devices/device-view.js';
-import type { AskingConnection } from './access/asking-connection.js';
+import type { BufferingConnection } from './access/asking-connection.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
-import { type PackedPairs, toWholeWill } from './kept-connect.js';
+import { type PackedUserProperties, unpackWill } from './kept-connect.js';
 import type { TopicMount } from './topic-mount.js';
 
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
-  readonly connection: PacketConnection & Partial<Pick<AskingConnection, 'skipTurns'>>;
+  readonly connection: PacketConnection & Partial<Pick<BufferingConnection, 'skipTurns'>>;
   /** The CONNECT packet, without user properties. */
   readonly connect: ConnectPacket;
-  readonly willPairs: PackedPairs | undefined;
+  readonly willPairs: PackedUserProperties | undefined;
   readonly terms: ClientTerms;
   readonly principal: Principal;
   /** Wall-clock time at which the login expires. */
@@ -45,7 +45,7 @@ export interface BrokerClientDeps {
 }
 
 /** Time allowed for sending DISCONNECT before the heap guard destroys a connection. */
-const lastPacketMs = 50;
+const disconnectGraceMs = 50;
 
 /**
  * One admitted MQTT client, for the lifetime of its connection. The handshake creates it, and calls `open` with the
@@ -83,7 +83,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #requests: SubscriptionRequests | undefined;
   /** The latest re-authentication exchange. */
   #exchange: AuthExchange | undefined;
-  #isOver = false;
+  #isClosed = false;
 
   constructor(deps: BrokerClientDeps) {
     const { context, connect, connection, terms, clientId, principal } = deps;
@@ -158,7 +158,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   isOpen(): boolean {
-    return !this.#isOver;
+    return !this.#isClosed;
   }
 
   isSubscribed(topic: string): boolean {
@@ -176,7 +176,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // The login or the deny list may have changed while the session was being opened.
     this.#unlisten = principal.revoked.listen((revocation) => this.revoke(revocation));
     if (context.gate.denyList.denies(this)) this.revoke(denied);
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.holding.allowClosing((why) => this.#closeForHeap(why));
     // A client that resumes its session does not subscribe again.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
@@ -185,13 +185,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   onPacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
     this.#deps.context.traffic.bytesIn += bytes.length;
-    const answer = this.#carryOut(bytes);
+    const result = this.#handlePacket(bytes);
     const type = (bytes[0] ?? 0) >> 4;
     // Packet types 4 to 7 are acknowledgements. They are exempt from the rate limit, because the client does not
     // control their number.
-    if (answer === 'stop' || (type >= 4 && type <= 7)) return answer;
+    if (result === 'stop' || (type >= 4 && type <= 7)) return result;
     const waitMs = this.#spend(bytes.length);
-    if (waitMs === 0) return answer;
+    if (waitMs === 0) return result;
     const { clock, reports } = this.#deps.context;
     reports.add('throttled', this.clientId, 'it sends more than packetsPerSecondMax, bytesPerSecondMax or a quota');
     this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
@@ -251,7 +251,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #expireAt(untilMs: number | undefined): void {
     this.#cancelExpiry?.();
-    if (untilMs === undefined || this.#isOver) return;
+    if (untilMs === undefined || this.#isClosed) return;
     const { clock } = this.#deps.context;
     const leftMs = untilMs - majorityMs(clock);
     if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
@@ -259,7 +259,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));
   }
 
-  #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+  #handlePacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
     const { terms, mount } = this.#deps;
     const read = readPacket(bytes, terms.level, false, this.#filtersMax);
     const packet = mount === undefined || typeof read === 'string' ? read : mount.mount(read);
@@ -279,9 +279,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#openIncoming().onLarge(start);
   }
 
-  onFault(fault: 'malformed' | 'too-large'): void {
-    const code = fault === 'malformed' ? codes.malformed : codes.tooLarge;
-    this.violate(code, fault === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
+  onFault(error: 'malformed' | 'too-large'): void {
+    const code = error === 'malformed' ? codes.malformed : codes.tooLarge;
+    this.violate(code, error === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
   }
 
   onSilence(): void {
@@ -318,7 +318,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       connection.skipTurns?.('stop');
       connection.dropBacklog();
     }
-    if (!this.#isOver && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
+    if (!this.#isClosed && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
       this.#deps.context.reports.add('evicted', this.clientId, why);
     }
     this.#end({ code, why, how: 'end', properties });
@@ -330,14 +330,14 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    */
   #closeForHeap(why: string): void {
     const { willPairs, connection, context, connect } = this.#deps;
-    const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isOver;
+    const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isClosed;
     if (dropsWill) context.reports.add('willsDropped', this.clientId, `its will is heavy, and ${why}`);
     this.#end({ code: codes.quota, why, how: 'end', dropsWill });
-    context.clock.setTimer(after(context.clock.now(), lastPacketMs), () => connection.destroy());
+    context.clock.setTimer(after(context.clock.now(), disconnectGraceMs), () => connection.destroy());
   }
 
   revoke({ why, keepsSessions, late }: Revocation): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#deps.context.counters.revoked += 1;
     // The login may be newer than the change. In that case the slot of the session decides whether it ends.
     const mayBeNew = late?.isCheckedHere === false;
@@ -414,7 +414,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     else if (kind === 'puback' && packetId > packetIdMax) {
       this.#device?.onPuback(packetId, code);
       this.onDrain();
-    } else if (this.#giveToSession(packet)) {
+    } else if (this.#acknowledgeToSession(packet)) {
       if (this.#device?.proceed() === true) this.onDrain();
       else this.#requests?.proceed();
     } else if (this.#entry?.session.hasSent(packetId) === true) {
@@ -430,7 +430,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   /** Passes an acknowledgement to the session. Returns false if the session does not expect it. */
-  #giveToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
+  #acknowledgeToSession({ kind, packetId, code }: AcknowledgePacket): boolean {
     const session = this.#entry?.session;
     const now = this.#deps.context.clock.now();
     if (session === undefined) return false;
@@ -456,12 +456,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     }
     const { remote, certificate } = connection;
     const { user, password } = connect;
-    const ask = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
-    if (ask === undefined) return this.violate(codes.authMethod, 'its authentication method is not known any more');
+    const nextStep = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
+    if (nextStep === undefined)
+      return this.violate(codes.authMethod, 'its authentication method is not known any more');
     this.#exchange = new AuthExchange({
       method,
-      nextStep: ask,
-      send: (answer) => this.send(answer),
+      nextStep,
+      send: (result) => this.send(result),
       onEnd: (outcome) => {
         const data = outcome.data === undefined ? {} : { authData: outcome.data };
         if (outcome.kind === 'admitted' && (outcome.user ?? user) === user) {
@@ -501,7 +502,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   violate(code: number, why: string): 'stop' {
     const { context } = this.#deps;
-    if (this.#isOver) return 'stop';
+    if (this.#isClosed) return 'stop';
     context.reports.add('violations', this.clientId, `${why} (from ${this.remote})`);
     this.#end({ code, why, how: 'end' });
     return 'stop';
@@ -513,9 +514,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
   }
 
-  #end({ code, why, how, properties = {}, dropsWill = false }: ClientEnd): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #end({ code, why, how, properties = {}, dropsWill = false }: DisconnectOptions): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     const { connection, context, connect, willPairs, terms } = this.#deps;
     const last = writeDisconnect(terms, code, why, properties);
     if (last !== undefined) connection.send(last);
@@ -523,7 +524,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     else if (how === 'destroy') connection.destroy();
     this.#endWaits();
     const keepsWill = !dropsWill && !dropLostWill(this.#deps);
-    const will = keepsWill ? toWholeWill(connect.will, willPairs) : undefined;
+    const will = keepsWill ? unpackWill(connect.will, willPairs) : undefined;
     this.#device?.end(code, dropsWill && code === undefined, will);
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, keepsWill);
@@ -537,7 +538,7 @@ interface OwnProperties {
 }
 
 /** How a client is disconnected. */
-interface ClientEnd {
+interface DisconnectOptions {
   /** The reason code for an MQTT 5 client. Undefined if the client itself ended the connection. */
   readonly code: number | undefined;
   readonly why: string;

@@ -10,7 +10,7 @@ import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
-import type { OnOpened, SessionWish } from './broker-sessions.js';
+import type { OnOpened, OpenSessionRequest } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import type { Subscription } from './machine/session.js';
 import type { Principal } from '../../cluster/access/principal.js';
@@ -41,7 +41,7 @@ export interface BrokerContext {
    * The senders of QoS 0 messages that are accepted but not yet routed, including senders that have disconnected. Each
    * has at most one such message.
    */
-  readonly unfinished: Set<Pick<ClientFacts, 'clientId'>>;
+  readonly unfinished: Set<Pick<ClientInfo, 'clientId'>>;
   /** Number of incoming messages whose outcome is not known yet, including those of disconnected clients. */
   readonly waiting: { count: number };
   /** Generates a client id for a client that did not send one. */
@@ -50,7 +50,11 @@ export interface BrokerContext {
    * Opens the client's session, synchronously or later. The returned function MUST be called if the connection closes
    * before that.
    */
-  readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => (() => void) | undefined;
+  readonly openSession: (
+    client: SessionClient,
+    request: OpenSessionRequest,
+    onOpened: OnOpened,
+  ) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
   /** Invalidates cached routing decisions after the read permissions of a client have changed. */
   readonly forgetReaders: () => void;
@@ -61,7 +65,7 @@ export interface BrokerContext {
 }
 
 /** The identity of a connected client. */
-export interface ClientFacts {
+export interface ClientInfo {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
@@ -77,7 +81,7 @@ export interface GroupMember {
 }
 
 /** A connected client, as the broker manages it. */
-export interface ConnectedClient extends ClientFacts {
+export interface ConnectedClient extends ClientInfo {
   /** The gate of the client's listener. */
   readonly gate: ClientGate;
   /** The URL scheme of the client's listener, such as `wss`. */

@@ -11,7 +11,7 @@ import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
 import { SysClientEvents } from './sys/sys-client-events.js';
-import { UnheardTopics } from './unheard-topics.js';
+import { NoSubscriberCheck } from './unheard-topics.js';
 
 /** The parts of a broker that route messages and manage sessions. */
 export interface BrokerParts {
@@ -67,7 +67,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     busRoutes,
     events,
     unheard:
-      audience && new UnheardTopics({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
+      audience &&
+      new NoSubscriberCheck({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     pace: deps.durablePublisher?.pace,
     awaitsJobs: deps.durablePublisher !== undefined,
     observer: {

@@ -43,7 +43,7 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
     const before = known;
     known = new Map(others.map((instance) => [instance.node, instance.tags['address']]));
     broker.setBrokers(known);
-    for (const other of known.keys()) if (!before.has(other)) void askForChanges(node, other, broker, changed);
+    for (const other of known.keys()) if (!before.has(other)) void fetchChangedAccounts(node, other, broker, changed);
   });
   return {
     advertise: (address) => {
@@ -62,7 +62,12 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
   };
 }
 
-async function askForChanges(node: HostNode, other: string, broker: Broker, changed: ChangedAccounts): Promise<void> {
+async function fetchChangedAccounts(
+  node: HostNode,
+  other: string,
+  broker: Broker,
+  changed: ChangedAccounts,
+): Promise<void> {
   try {
     for (const account of await node.rpc.client(brokerContract).changedAccounts(undefined, { node: other })) {
       if (!changed.has(account[0])) broker.scheduleRecheck(account[0], () => changed.findPermissions(account));
@@ -99,27 +104,27 @@ function createHandlers({ admin }: Broker, changed: ChangedAccounts): Omit<Handl
         after,
       )) {
         const { user, remote, level, at } = connection;
-        const facts = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
+        const info = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
         const reports = clientId === '' ? [] : (await admin.reports(clientId)).map((one) => withoutUndefined(one));
         yield {
           ...session,
           connected: isConnected,
           persistent: isStored,
-          ...facts,
+          ...info,
           ...(user === undefined ? {} : { user }),
           ...(reports.length === 0 ? {} : { reports }),
         };
       }
     },
     changedAccounts: () => changed.list(),
-    kick: (input) => admin.kick(checkText(input), false),
-    endSession: (input) => admin.kick(checkText(input), true),
+    kick: (input) => admin.kick(checkString(input), false),
+    endSession: (input) => admin.kick(checkString(input), true),
     async *retained(input) {
       for await (const { topic, qos, payload } of admin.retained(...readListQuery(input))) {
         yield { topic, qos, payload };
       }
     },
-    removeRetained: (input) => admin.removeRetained(checkText(input)),
+    removeRetained: (input) => admin.removeRetained(checkString(input)),
   };
 }
 
@@ -127,10 +132,10 @@ const versions: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5
 
 function readListQuery(input: unknown): [text: string, after: string] {
   const [text, after] = [input].flat();
-  return [checkText(text), typeof after === 'string' ? after : ''];
+  return [checkString(text), typeof after === 'string' ? after : ''];
 }
 
-function checkText(input: unknown): string {
+function checkString(input: unknown): string {
   if (typeof input === 'string' && input.length <= 1024) return input;
   throw new ClusterError('invalid-options', 'give a client id or a topic filter: a string of at most 1024 characters');
 }

@@ -8,29 +8,29 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import type { ClientSession } from './machine/session.js';
 import {
-  type Answer,
+  type SlotResponse,
   type ClientSummary,
   type DirectNotice,
   done,
-  type OfConnection,
+  type ConnectionRef,
   type OpenCommand,
-  tentativeMark,
+  tentativeSuffix,
 } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
-import type { AskedRights } from './access/asked-rights.js';
-import { fewFiltersMax } from './bus-routes.js';
+import type { AuthorizerPermissions } from './access/asked-rights.js';
+import { unslicedFiltersMax } from './bus-routes.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
 /** The session that a client requests in CONNECT. */
-export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
+export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'remote' | 'level' | 'receiveMax'> {
   readonly clientId: string;
   readonly isClean: boolean;
   readonly expiryMs: number;
   readonly will: WillFields | undefined;
   /** Authorizes the subscriptions of a persistent session before the client gets their messages. */
-  readonly asked?: AskedRights | undefined;
+  readonly asked?: AuthorizerPermissions | undefined;
   /** Whether the client has already closed its side. See `PacketConnection.wasClosedByPeer`. */
   readonly isClosing?: () => boolean;
 }
@@ -90,39 +90,45 @@ export class BrokerSessions {
    * Returns a function to call if the connection closes meanwhile. If that connection stayed recorded, the client's
    * next attempt would publish its will and wait for it, and so would every further attempt.
    */
-  open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): () => void {
+  open(
+    client: SessionClient,
+    request: OpenSessionRequest,
+    account: string | undefined,
+    onOpened: OnOpened,
+  ): () => void {
     const { cluster, clock } = this.#deps;
-    const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
-    const id = cluster.nextId() + tentativeMark;
+    const { clientId, user, remote, level, receiveMax, expiryMs } = request;
+    const id = cluster.nextId() + tentativeSuffix;
     const opening: OpenCommand = {
       kind: 'open',
       clientId,
       connection: { id, node: cluster.peers.self, at: Math.floor(clock.wallMs()), user, remote, level, receiveMax },
       account,
-      start: wish.isClean ? 'clean' : 'resume',
+      start: request.isClean ? 'clean' : 'resume',
       expiryMs,
-      will: wish.will && toWillRecord(wish.will, clientId),
+      will: request.will && toWillRecord(request.will, clientId),
     };
     const connection: Connection = { opening, client, entry: [], isAbandoned: false };
-    this.#post(connection, wish, onOpened);
+    this.#post(connection, request, onOpened);
     return () => {
       connection.isAbandoned = true;
       this.#endWait(connection.opening.connection.id);
     };
   }
 
-  #post(connection: Connection, wish: SessionWish, onOpened: OnOpened): void {
+  #post(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): void {
     const { cluster } = this.#deps;
-    const [{ opening }, { asked }] = [connection, wish];
+    const [{ opening }, { asked }] = [connection, request];
     const slot = cluster.slotOf(opening.clientId);
     this.#byId.set(opening.connection.id, connection);
     this.#bySlot[slot]?.add(opening);
-    cluster.outbox.post([slot], opening, (answer) => {
-      const proceed = (isAnswered: boolean): void =>
-        this.#awaitWill(connection, isAnswered ? answer : { kind: 'done', code: codes.unavailable }, onOpened);
-      if (answer.kind === 'done' && answer.code === codes.takenOver) void this.#takeOver(connection, wish, onOpened);
-      else if (asked === undefined || answer.kind !== 'opened') proceed(true);
-      else void asked.prepareFilters(answer.subscriptions, []).then(proceed);
+    cluster.outbox.post([slot], opening, (response) => {
+      const proceed = (isPrepared: boolean): void =>
+        this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
+      if (response.kind === 'done' && response.code === codes.takenOver)
+        void this.#takeOver(connection, request, onOpened);
+      else if (asked === undefined || response.kind !== 'opened') proceed(true);
+      else void asked.prepareFilters(response.subscriptions, []).then(proceed);
     });
   }
 
@@ -130,12 +136,12 @@ export class BrokerSessions {
    * Repeats `open` to take over an existing connection of this client id. It first waits briefly for a hang-up, because
    * an abandoned attempt must not end that connection.
    */
-  async #takeOver(connection: Connection, wish: SessionWish, onOpened: OnOpened): Promise<void> {
+  async #takeOver(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): Promise<void> {
     const { cluster, clock } = this.#deps;
     const { opening } = connection;
     const untilMs = clock.now() + hangUpMsMax;
     for (let turn = 0; !connection.isAbandoned && clock.now() < untilMs; turn += 1) {
-      if (turn >= hangUpTurns && wish.isClosing?.() !== true) break;
+      if (turn >= hangUpTurns && request.isClosing?.() !== true) break;
       // A timer alone can fire in the same turn of the event loop.
       await nextTurn(clock);
       await sleep(clock, 1);
@@ -147,7 +153,7 @@ export class BrokerSessions {
     this.#byId.delete(opening.connection.id);
     this.#bySlot[cluster.slotOf(opening.clientId)]?.delete(opening);
     connection.opening = { ...opening, connection: { ...opening.connection, id: cluster.nextId() } };
-    this.#post(connection, wish, onOpened);
+    this.#post(connection, request, onOpened);
   }
 
   /** Called when the broker stops. From then on, sessions do not wait for other nodes. */
@@ -175,7 +181,7 @@ export class BrokerSessions {
     return this.#findEntry(connection)?.session;
   }
 
-  connectionsOf(slot: number): readonly OfConnection[] {
+  connectionsOf(slot: number): readonly ConnectionRef[] {
     return Array.from(this.#bySlot[slot] ?? [], ({ clientId, connection }) => ({
       clientId,
       connection: connection.id,
@@ -238,9 +244,9 @@ export class BrokerSessions {
   #onTakenOver({ clientId, connection: { remote } }: OpenCommand): void {
     const { clock, counters, reports } = this.#deps;
     counters.takenOver += 1;
-    const usual = this.#takeovers.get(clientId) ?? new WindowLimit(usualTakeoversMax, takeoverPeriodMs);
-    this.#takeovers.set(clientId, usual);
-    if (usual.take(clock.now())) return;
+    const limit = this.#takeovers.get(clientId) ?? new WindowLimit(normalTakeoversMax, takeoverPeriodMs);
+    this.#takeovers.set(clientId, limit);
+    if (limit.take(clock.now())) return;
     const why = `other connections take its client id again and again, now from the client at ${remote}`;
     reports.add('evicted', clientId, `${why}; give each client its own id`);
   }
@@ -262,16 +268,16 @@ export class BrokerSessions {
    * Delays CONNACK until the will of the previous connection is published, so that no message of this connection
    * overtakes it.
    */
-  #awaitWill(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+  #awaitWill(connection: Connection, response: SlotResponse, onOpened: OnOpened): void {
     const {
       clientId,
       connection: { id },
     } = connection.opening;
-    if (answer.kind !== 'opened' || connection.isAbandoned) return this.#onAnswer(connection, answer, onOpened);
+    if (response.kind !== 'opened' || connection.isAbandoned) return this.#awaitFilters(connection, response, onOpened);
     const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
       // A stopping broker cannot wait, so the client must try another one.
-      this.#onAnswer(connection, isDone || this.#mayWait ? answer : done(codes.unavailable), onOpened);
+      this.#awaitFilters(connection, isDone || this.#mayWait ? response : done(codes.unavailable), onOpened);
     });
     if (this.#mayWait && endWait !== undefined) this.#waits.set(id, endWait);
     else endWait?.();
@@ -281,18 +287,18 @@ export class BrokerSessions {
    * Delays CONNACK and the `online` event until QoS 0 messages can reach a resumed session, which has no SUBACK to wait
    * for.
    */
-  #onAnswer(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+  #awaitFilters(connection: Connection, response: SlotResponse, onOpened: OnOpened): void {
     const { id } = connection.opening.connection;
     const subscriptions =
-      answer.kind === 'opened' && this.#mayWait && !connection.isAbandoned ? answer.subscriptions : [];
-    if (answer.kind === 'opened' && answer.subscriptions.length > fewFiltersMax) {
-      this.#resumeLarge(connection, answer, onOpened);
+      response.kind === 'opened' && this.#mayWait && !connection.isAbandoned ? response.subscriptions : [];
+    if (response.kind === 'opened' && response.subscriptions.length > unslicedFiltersMax) {
+      this.#resumeLarge(connection, response, onOpened);
       return;
     }
     const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
     const endWait = this.#deps.busRoutes.prepare(filters, () => {
       this.#waits.delete(id);
-      this.#onOpened(connection, answer, onOpened);
+      this.#onOpened(connection, response, onOpened);
     });
     if (endWait !== undefined) this.#waits.set(id, endWait);
   }
@@ -301,22 +307,22 @@ export class BrokerSessions {
    * Resumes a session with many subscriptions incrementally. The wait is cancelled only for a connection that is
    * ending, which does not need its remaining filters.
    */
-  #resumeLarge(connection: Connection, answer: Extract<Answer, { kind: 'opened' }>, onOpened: OnOpened): void {
+  #resumeLarge(connection: Connection, response: Extract<SlotResponse, { kind: 'opened' }>, onOpened: OnOpened): void {
     const { opening, client } = connection;
-    const entry = new SessionEntry(this.#deps, opening, client, { ...answer, subscriptions: [] });
+    const entry = new SessionEntry(this.#deps, opening, client, { ...response, subscriptions: [] });
     const use = (): void => {
       this.#waits.delete(opening.connection.id);
-      this.#onOpened(connection, answer, onOpened, entry);
+      this.#onOpened(connection, response, onOpened, entry);
     };
     if (!this.#mayWait || connection.isAbandoned) return use();
-    const endWait = this.#deps.busRoutes.resume(answer.subscriptions, (one) => entry.restore(one), use);
+    const endWait = this.#deps.busRoutes.resume(response.subscriptions, (one) => entry.restore(one), use);
     this.#waits.set(opening.connection.id, endWait);
   }
 
-  #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened, resumed?: SessionEntry): void {
+  #onOpened(connection: Connection, response: SlotResponse, onOpened: OnOpened, resumed?: SessionEntry): void {
     const { opening, client, entry: early } = connection;
-    if (answer.kind === 'opened') {
-      const entry = resumed ?? new SessionEntry(this.#deps, opening, client, answer);
+    if (response.kind === 'opened') {
+      const entry = resumed ?? new SessionEntry(this.#deps, opening, client, response);
       connection.entry = entry;
       // A client that connects once per message is waiting for its acknowledgement.
       this.#deps.pace?.hurry(opening.clientId);
@@ -325,7 +331,7 @@ export class BrokerSessions {
     } else {
       // After a timeout, the slot may still record the connection.
       this.#close(opening, opening.expiryMs, false);
-      onOpened(answer.kind === 'done' ? answer.code : codes.unavailable);
+      onOpened(response.kind === 'done' ? response.code : codes.unavailable);
     }
     if (Array.isArray(early)) for (const notice of early) this.onNotice(notice);
   }
@@ -363,7 +369,7 @@ const hangUpMsMax = 2000;
  * Takeovers per period that count as normal, because a client on a bad network sometimes replaces its own dead
  * connection. More suggest two clients with the same id.
  */
-const usualTakeoversMax = 2;
+const normalTakeoversMax = 2;
 const takeoverPeriodMs = 300_000;
 
 const disconnectReasons = {

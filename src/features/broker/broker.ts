@@ -28,16 +28,16 @@ import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
 import type { DirectTopicsDeps } from './cluster/direct-topics.js';
 import type { OtherNodes } from './cluster/other-nodes.js';
-import { type SessionKeeping, toSessionKeeping } from './cluster/session-keeping.js';
+import { type SessionReplication, toSessionReplication } from './cluster/session-keeping.js';
 import { ClientMover } from './moving/client-mover.js';
 import { stopBroker } from './stop-broker.js';
 import { denied } from './access/deny-list.js';
-import type { FindRights, SessionTest } from './cluster/revoked-sessions.js';
+import type { FindPermissions, SessionTest } from './cluster/revoked-sessions.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
 import { Usage } from '../../cluster/access/usage.js';
 import { UserQuotas } from './user-quotas.js';
 
-const lateMessage = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
+const notReadyMessage = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
 
 export interface BrokerDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
@@ -87,20 +87,20 @@ export class Broker implements PacketOwner {
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
-  readonly #keeping: SessionKeeping;
+  readonly #keeping: SessionReplication;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
   readonly #closed: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   /** Removes the health check of the login queue. */
-  readonly #endCheck: () => void;
+  readonly #removeHealthCheck: () => void;
   #willCount = 0;
   #stopping: Promise<void> | undefined;
   /** Clears the warning that the broker is not ready yet. Set while that warning is raised. */
-  #clearLate: (() => void) | undefined;
+  #clearNotReadyWarning: (() => void) | undefined;
   /** Clears the not-ready warning and cancels its log line. */
-  #endLate: (() => void) | undefined;
+  #endNotReady: (() => void) | undefined;
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps;
@@ -108,8 +108,8 @@ export class Broker implements PacketOwner {
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
     this.logins = new LoginQueue(clock, deps.connectTimeoutMs);
-    this.#endCheck = deps.concerns.addCheck(() => this.logins.findWarnings(), 'broker');
-    this.#keeping = toSessionKeeping(limits, deps.copies);
+    this.#removeHealthCheck = deps.concerns.addCheck(() => this.logins.findWarnings(), 'broker');
+    this.#keeping = toSessionReplication(limits, deps.copies);
     const users =
       deps.users ??
       new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
@@ -183,13 +183,13 @@ export class Broker implements PacketOwner {
   }
 
   /** Disconnects the matching clients of this node, and drops their wills. */
-  revoke(isMeant: (client: ConnectedClient) => boolean, revocation: Revocation): void {
-    for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
+  revoke(matches: (client: ConnectedClient) => boolean, revocation: Revocation): void {
+    for (const client of [...this.#clients].filter(matches)) client.revoke(revocation);
   }
 
-  /** Ends the sessions, or only the delayed wills, that match `hasLost` in the slots of this node. */
-  endStored(what: 'session' | 'will', hasLost: SessionTest): void {
-    this.#parts.cluster.revoked.add(what, hasLost);
+  /** Ends the sessions, or only the delayed wills, that match `matches` in the slots of this node. */
+  endStored(what: 'session' | 'will', matches: SessionTest): void {
+    this.#parts.cluster.revoked.add(what, matches);
   }
 
   /** Calls `listener` for each revocation of a user of this broker. */
@@ -198,8 +198,8 @@ export class Broker implements PacketOwner {
   }
 
   /** Checks the user's permissions again after a delay, and ends the sessions that they still forbid. */
-  scheduleRecheck(user: string, findRights: FindRights): void {
-    this.#parts.cluster.revoked.scheduleCheck(user, findRights);
+  scheduleRecheck(user: string, findPermissions: FindPermissions): void {
+    this.#parts.cluster.revoked.scheduleCheck(user, findPermissions);
   }
 
   /**
@@ -232,14 +232,14 @@ export class Broker implements PacketOwner {
   /** Sets the other broker nodes, each with the address that it advertises to clients. */
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     this.#parts.cluster.setBrokers(others);
-    if (this.#clearLate !== undefined) this.#reportLate();
+    if (this.#clearNotReadyWarning !== undefined) this.#warnNotReady();
   }
 
   /** Hands the sessions over, disconnects every client and stops. Idempotent. */
   stop(): Promise<void> {
     this.#sysTopics.stop();
-    this.#endCheck();
-    this.#endLate?.();
+    this.#removeHealthCheck();
+    this.#endNotReady?.();
     this.#parts.sessions.endWaits();
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context, this.mover));
   }
@@ -249,22 +249,24 @@ export class Broker implements PacketOwner {
     const { ready } = this.#parts.cluster;
     const warnAtMs = after(clock.now(), startGraceMs);
     if (await endsInTime(clock, strictStartMs, ready)) return;
-    const cancelWarning = clock.setTimer(warnAtMs, () => logger.warn(lateMessage, { remedy: this.#findLateRemedy() }));
-    this.#reportLate();
-    this.#endLate = () => {
+    const cancelWarning = clock.setTimer(warnAtMs, () =>
+      logger.warn(notReadyMessage, { remedy: this.#findNotReadyRemedy() }),
+    );
+    this.#warnNotReady();
+    this.#endNotReady = () => {
       cancelWarning();
-      this.#clearLate?.();
-      this.#clearLate = undefined;
+      this.#clearNotReadyWarning?.();
+      this.#clearNotReadyWarning = undefined;
     };
-    void ready.then(this.#endLate);
+    void ready.then(this.#endNotReady);
   }
 
-  #reportLate(): void {
-    const concern = { subject: 'MQTT broker', message: lateMessage, remedy: this.#findLateRemedy() };
-    this.#clearLate = this.#deps.concerns.raise({ check: 'broker', kind: 'stopped', ...concern });
+  #warnNotReady(): void {
+    const warning = { subject: 'MQTT broker', message: notReadyMessage, remedy: this.#findNotReadyRemedy() };
+    this.#clearNotReadyWarning = this.#deps.concerns.raise({ check: 'broker', kind: 'stopped', ...warning });
   }
 
-  #findLateRemedy(): string {
+  #findNotReadyRemedy(): string {
     const { size } = this.#parts.cluster.peers.others;
     return size === 0
       ? 'with the option copies, start a second node with a broker, and a majority of the voters'
@@ -290,7 +292,7 @@ export class Broker implements PacketOwner {
       unfinished: new Set(),
       waiting: { count: 0 },
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
-      openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
+      openSession: (client, request, onOpened) => this.#openSession(client, request, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
       forgetReaders: () => this.forgetReaders(),
       readRetained: (filter) => retained.read(filter, 'subscriber'),
@@ -298,12 +300,12 @@ export class Broker implements PacketOwner {
     };
   }
 
-  #openSession(...[client, wish, onOpened]: Parameters<BrokerContext['openSession']>): (() => void) | undefined {
+  #openSession(...[client, request, onOpened]: Parameters<BrokerContext['openSession']>): (() => void) | undefined {
     const { cluster, sessions } = this.#parts;
-    const account = this.#deps.gate.verifiesUsers ? (wish.user ?? '') : undefined;
+    const account = this.#deps.gate.verifiesUsers ? (request.user ?? '') : undefined;
     if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
     else if (cluster.outbox.isFull) onOpened(codes.busy);
-    else return sessions.open(client, wish, account, onOpened);
+    else return sessions.open(client, request, account, onOpened);
     return undefined;
   }
 

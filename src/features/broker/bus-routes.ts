@@ -155,7 +155,7 @@ export class BusRoutes {
           id === undefined
             ? { lingers: mayLinger(durablePublisher, message), ...options }
             : { ...withMessageId(options, id, message.publisher), id };
-        return this.#keep(
+        return this.#awaitSinks(
           message,
           durablePublisher.keep(busTopic, message.payload, { ...own, level: confirm, waitMs }),
         );
@@ -198,13 +198,13 @@ export class BusRoutes {
   }
 
   /**
-   * Announces these filters to the other nodes ahead of subscribing. Calls `use` exactly once: when they know the
+   * Announces these filters to the other nodes ahead of subscribing. Calls `onReady` exactly once: when they know the
    * filters, after `prepareMs`, or when the returned function is called.
    */
-  prepare(filters: readonly string[], use: () => void): (() => void) | undefined {
+  prepare(filters: readonly string[], onReady: () => void): (() => void) | undefined {
     const { clock, isAlone } = this.#deps;
     if (filters.length === 0 || isAlone()) {
-      use();
+      onReady();
       return undefined;
     }
     for (const filter of filters) this.#interest.add(filter);
@@ -213,7 +213,7 @@ export class BusRoutes {
       if (isOver) return;
       isOver = true;
       cancelTimer();
-      use();
+      onReady();
       for (const filter of filters) this.#interest.delete(filter);
     };
     const cancelTimer = clock.setTimer(after(clock.now(), prepareMs), end);
@@ -228,7 +228,7 @@ export class BusRoutes {
   resume<Item extends { readonly filter: string }>(
     items: readonly Item[],
     add: (item: Item) => void,
-    use: () => void,
+    onReady: () => void,
   ): () => void {
     let endWait: (() => void) | undefined;
     const drop = this.#slices.add(
@@ -236,13 +236,13 @@ export class BusRoutes {
         // One filter is enough, because the wait covers all filters that were added so far.
         endWait = this.prepare(
           items.slice(0, 1).map(({ filter }) => filter),
-          use,
+          onReady,
         );
       }),
     );
     return () => {
       drop();
-      (endWait ?? use)();
+      (endWait ?? onReady)();
     };
   }
 
@@ -292,7 +292,7 @@ export class BusRoutes {
         ? undefined
         : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
     if (sent === undefined) {
-      return this.#sendAlone(busTopic, message, options, isConfirmed ? usualConfirmation : undefined);
+      return this.#sendAlone(busTopic, message, options, isConfirmed ? defaultConfirmation : undefined);
     }
     if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
     let outcome = this.#outcomes.get(sent.missing);
@@ -306,32 +306,39 @@ export class BusRoutes {
     return outcome;
   }
 
-  async #keep(message: Message, keeping: Promise<KeepOutcome>): Promise<number> {
+  async #awaitSinks(message: Message, storing: Promise<KeepOutcome>): Promise<number> {
     // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#reached;
-    const outcome = await keeping;
+    const outcome = await storing;
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
     this.#reportUnconfirmed(message, outcome.missing);
     return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
   }
 
-  /** The general path, without forwarding: publishes with a separate confirmation, if `wanted` requests one. */
-  #sendAlone(busTopic: string, message: Message, options: PublishOptions, wanted: ConfirmOptions | undefined): Outcome {
+  /** The general path, without forwarding: publishes with a separate confirmation, if `confirmation` requests one. */
+  #sendAlone(
+    busTopic: string,
+    message: Message,
+    options: PublishOptions,
+    confirmation: ConfirmOptions | undefined,
+  ): Outcome {
     const { bus, isAlone } = this.#deps;
     const waits = message.qos > 0 && this.#deps.confirm === 'handled';
-    if (wanted === undefined || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
-      return judge(bus.publish(busTopic, message.payload, options), this.#reached);
+    if (confirmation === undefined || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
+      return receiptToCode(bus.publish(busTopic, message.payload, options), this.#reached);
     }
     const confirmed = bus.publishConfirmed(
       busTopic,
       message.payload,
-      wanted === usualConfirmation && !waits ? options : { ...options, ...(waits ? handledConfirmation : wanted) },
+      confirmation === defaultConfirmation && !waits
+        ? options
+        : { ...options, ...(waits ? handledConfirmation : confirmation) },
     );
     // Local delivery has already happened. Save its count before the next message resets it.
     const reached = this.#reached;
     return confirmed.then((report) => {
       this.#reportUnconfirmed(message, report.missing.length);
-      return (waits ? findFailure(report) : undefined) ?? judge(report, reached);
+      return (waits ? findFailure(report) : undefined) ?? receiptToCode(report, reached);
     }, toCode);
   }
 
@@ -410,8 +417,8 @@ export class BusRoutes {
 }
 
 /** A session with more filters than this is resumed and ended in time slices. */
-export const fewFiltersMax = 200;
-const sliceSteps = 10 * fewFiltersMax;
+export const unslicedFiltersMax = 200;
+const sliceSteps = 10 * unslicedFiltersMax;
 
 /** Estimated cost of a filter, in steps of a time slice. A long filter may have many levels. */
 function stepsOf(filter: string): number {
@@ -435,7 +442,7 @@ const intake = { groups: [intakeGroup], subscriptions: [] };
 const topicsMax = 10_000;
 const idsMax = 20_000;
 
-const usualConfirmation: ConfirmOptions = {};
+const defaultConfirmation: ConfirmOptions = {};
 const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_000 };
 /**
  * Confirmation of a will. The timeout is longer than the cluster needs to remove an unresponsive node. While that node
@@ -453,7 +460,7 @@ function throwRefusal(refusal: ClusterError | undefined): void {
   if (refusal !== undefined) throw refusal;
 }
 
-function judge({ local, nodes, groups }: Receipt, reached: number): number {
+function receiptToCode({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;
 }
 
@@ -468,9 +475,9 @@ function findFailure({ missing, dropped }: ConfirmReport): number | undefined {
 }
 
 function toCode(error: unknown): number {
-  const fault = ClusterError.from(error, 'internal');
-  const { code } = fault;
-  return code === 'overloaded' || code === 'unavailable' || code === 'stopped' ? codes.busy : toRefusal(fault);
+  const clusterError = ClusterError.from(error, 'internal');
+  const { code } = clusterError;
+  return code === 'overloaded' || code === 'unavailable' || code === 'stopped' ? codes.busy : toRefusal(clusterError);
 }
 
 function toRefusal({ code }: ClusterError): number {

@@ -6,18 +6,24 @@ import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Admitted, Verdict } from './access/admitted.js';
-import type { AskedRights } from './access/asked-rights.js';
-import { AskingConnection } from './access/asking-connection.js';
+import type { AuthorizerPermissions } from './access/asked-rights.js';
+import { BufferingConnection } from './access/asking-connection.js';
 import { MessageThrottle } from './access/message-throttle.js';
 import type { PendingLogin } from './admission/login-queue.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
-import { findWillFault, judgeWill } from './client-offer.js';
-import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
+import { findWillError, judgeWill } from './client-offer.js';
+import { connackProperties, findConnectError, findTerms } from './client-terms.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import { refuseClient } from './gateway/mqtt-reasons.js';
-import { findConnectCost, type PackedPairs, packWillPairs, toWholeWill, withoutPairs } from './kept-connect.js';
+import {
+  findConnectCost,
+  type PackedUserProperties,
+  packWillProperties,
+  unpackWill,
+  withoutUserProperties,
+} from './kept-connect.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Subjects } from '../../cluster/access/grants.js';
@@ -54,14 +60,14 @@ export class ClientHandshake implements PacketHandlers {
   readonly #connection: PacketConnection;
   readonly #closed: ClosedConnections;
   #clientId = '';
-  #willPairs: PackedPairs | undefined;
+  #willPairs: PackedUserProperties | undefined;
   #mount: TopicMount | undefined;
   /** The entry in the login queue, while this connection waits there or is being checked. */
   #login: PendingLogin | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
   /** Buffers packets ahead of the client if an authorizer decides its permissions, or if its login has a rate limit. */
-  #asking: AskingConnection | undefined;
+  #buffering: BufferingConnection | undefined;
   /** Cancels the opening of the session. Set only while that is in progress. */
   #abandon: (() => void) | undefined;
   /** Releases this connection from the quota of its user. */
@@ -83,23 +89,23 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
       return;
     }
-    this.#willPairs = packWillPairs(packet);
-    const connect = withoutPairs(packet);
-    this.#judge(this.#context.gate.ignoresNames ? { ...connect, user: undefined, password: undefined } : connect);
+    this.#willPairs = packWillProperties(packet);
+    const connect = withoutUserProperties(packet);
+    this.#validate(this.#context.gate.ignoresNames ? { ...connect, user: undefined, password: undefined } : connect);
   }
 
   onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop' {
-    return this.#asking?.take(packet, false) ?? this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
+    return this.#buffering?.take(packet, false) ?? this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
   }
 
   onLarge(start: Uint8Array): 'more' | 'stop' {
-    if (this.#asking === undefined) return this.#client?.onLarge(start) ?? 'stop';
-    return this.#asking.take(start, true) === 'stop' ? 'stop' : 'more';
+    if (this.#buffering === undefined) return this.#client?.onLarge(start) ?? 'stop';
+    return this.#buffering.take(start, true) === 'stop' ? 'stop' : 'more';
   }
 
-  onFault(fault: 'malformed' | 'too-large'): void {
+  onFault(error: 'malformed' | 'too-large'): void {
     if (this.#client === undefined) this.#connection.destroy();
-    else this.#client.onFault(fault);
+    else this.#client.onFault(error);
   }
 
   onSilence(): void {
@@ -116,13 +122,13 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onDropped(): void {
-    if (this.#client !== undefined) this.#context.reports.add('messagesRefused', this.#client.clientId, droppedText);
+    if (this.#client !== undefined) this.#context.reports.add('messagesRefused', this.#client.clientId, droppedReason);
   }
 
   onClosed(): void {
-    if (this.#asking?.hasBacklog !== true) return this.#end();
+    if (this.#buffering?.hasBacklog !== true) return this.#end();
     this.onHangUp();
-    this.#asking.finish(() => this.#end());
+    this.#buffering.finish(() => this.#end());
   }
 
   #end(): void {
@@ -138,18 +144,18 @@ export class ClientHandshake implements PacketHandlers {
     this.#ended?.resolve();
   }
 
-  #judge(connect: ConnectPacket): void {
+  #validate(connect: ConnectPacket): void {
     const { user, password, will } = connect;
-    const fault =
-      findConnectFault(connect) ??
+    const error =
+      findConnectError(connect) ??
       (will === undefined || matchesPayloadFormat(will) ? undefined : codes.payloadInvalid);
-    if (fault !== undefined) {
-      this.#refuse(connect, fault, 'its client id or its will is not valid');
+    if (error !== undefined) {
+      this.#refuse(connect, error, 'its client id or its will is not valid');
       return;
     }
-    const unoffered = will && findWillFault(will, this.#context.limits);
-    if (unoffered !== undefined) {
-      this.#refuse(connect, unoffered.code, unoffered.why);
+    const unsupported = will && findWillError(will, this.#context.limits);
+    if (unsupported !== undefined) {
+      this.#refuse(connect, unsupported.code, unsupported.why);
       return;
     }
     if (connect.clientId === '' && !this.#context.limits.assignClientIds) {
@@ -178,21 +184,21 @@ export class ClientHandshake implements PacketHandlers {
       this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
       return;
     }
-    const answer = this.#context.gate.authenticate(attempt);
-    if (answer instanceof Promise) void answer.then((later) => this.#obey(connect, later));
-    else this.#obey(connect, answer);
+    const result = this.#context.gate.authenticate(attempt);
+    if (result instanceof Promise) void result.then((later) => this.#onVerdict(connect, later));
+    else this.#onVerdict(connect, result);
   }
 
   #exchangeAuth(connect: ConnectPacket, attempt: ConnectAttempt, method: string): void {
-    const ask = this.#context.gate.beginExchange(method, attempt);
-    if (ask === undefined) {
+    const nextStep = this.#context.gate.beginExchange(method, attempt);
+    if (nextStep === undefined) {
       this.#refuse(connect, codes.authMethod, 'the broker does not know its authentication method');
       return;
     }
     const connection = this.#connection;
     this.#exchange = new AuthExchange({
       method,
-      nextStep: ask,
+      nextStep,
       send: (packet) => {
         // The client controls how long it takes to respond, so release its entry in the login queue.
         this.#endLogin();
@@ -200,8 +206,8 @@ export class ClientHandshake implements PacketHandlers {
         connection.proceed();
       },
       onEnd: ({ data, ...admission }) => {
-        const told = { authMethod: method, ...(data === undefined ? {} : { authData: data }) };
-        this.#obey(connect, admission, told);
+        const authProperties = { authMethod: method, ...(data === undefined ? {} : { authData: data }) };
+        this.#onVerdict(connect, admission, authProperties);
       },
     });
     void this.#exchange.begin(connect.properties.authData);
@@ -221,24 +227,24 @@ export class ClientHandshake implements PacketHandlers {
    * Applies the mount point to the will, and has the authorizer check its topic if there is one. Later steps see the
    * mounted topic.
    */
-  #obey(given: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
+  #onVerdict(given: ConnectPacket, admission: Verdict, authProperties: Properties = noProperties): void {
     const tenant = admission.kind === 'admitted' ? admission.principal.scope.tenant?.name : undefined;
     this.#mount = TopicMount.find(tenant, this.#context.mountPoint, this.#context.limits.delayed);
     const connect = this.#mount?.mountWill(given) ?? given;
-    const asked = admission.kind === 'admitted' ? admission.asked : undefined;
-    const answered = connect.will && asked?.preparePublish(connect.will);
-    if (answered === undefined) return this.#decide(connect, admission, told);
-    void answered.then((isAnswered) => this.#decide(connect, isAnswered ? admission : unavailable, told));
+    const permissions = admission.kind === 'admitted' ? admission.asked : undefined;
+    const prepared = connect.will && permissions?.preparePublish(connect.will);
+    if (prepared === undefined) return this.#decide(connect, admission, authProperties);
+    void prepared.then((isPrepared) => this.#decide(connect, isPrepared ? admission : unavailable, authProperties));
   }
 
-  #decide(connect: ConnectPacket, admission: Verdict, told: Properties): void {
+  #decide(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
     // The connection may have closed during authentication. It must then not take over the session of a connected
     // client.
     if (this.#connection.closed) return this.#endLogin();
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
     else if (claimsTenant(connect, this.#clientId, admission)) {
       this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
-    } else if (this.#mount !== undefined && findConnectFault(connect) !== undefined) {
+    } else if (this.#mount !== undefined && findConnectError(connect) !== undefined) {
       this.#refuse(connect, codes.topicInvalid, 'the topic of its will is too long');
     } else if (
       connect.will !== undefined &&
@@ -250,23 +256,28 @@ export class ClientHandshake implements PacketHandlers {
       !this.#context.gate.clientIds.allows(admission.user ?? connect.user, this.#clientId)
     ) {
       this.#refuse(connect, codes.clientIdInvalid, 'the option clientIds does not give this client id to its user');
-    } else this.#follow(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
+    } else
+      this.#admitAfterBacklog(
+        admission.user === undefined ? connect : { ...connect, user: admission.user },
+        admission,
+        authProperties,
+      );
   }
 
   /**
    * Admits the client once the backlog of its previous connection is processed, because a takeover would drop that
    * backlog.
    */
-  #follow(connect: ConnectPacket, admitted: Admitted, told: Properties): void {
+  #admitAfterBacklog(connect: ConnectPacket, admitted: Admitted, authProperties: Properties): void {
     const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
     const key = toClosedKey({ user: connect.user, clientId });
     const earlier = this.#closed.get(key);
-    if (earlier !== undefined) earlier.#asking?.endWait();
-    if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, told);
+    if (earlier !== undefined) earlier.#buffering?.endWait();
+    if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, authProperties);
     const admitLater = (): void => {
       if (this.#connection.closed) return this.#endLogin();
-      (earlier.#asking ?? earlier.#connection).dropBacklog();
-      this.#admit(connect, admitted, told);
+      (earlier.#buffering ?? earlier.#connection).dropBacklog();
+      this.#admit(connect, admitted, authProperties);
     };
     earlier.#ended ??= new Pending();
     void endsInTime(this.#context.clock, earlierBacklogMs, earlier.#ended.promise).then(admitLater);
@@ -282,7 +293,7 @@ export class ClientHandshake implements PacketHandlers {
     return { ...connect, will: undefined };
   }
 
-  #admit(given: ConnectPacket, { principal, untilMs, asked }: Admitted, told: Properties): void {
+  #admit(given: ConnectPacket, { principal, untilMs, asked }: Admitted, authProperties: Properties): void {
     const connect = this.#dropForbiddenWill(given, principal);
     const context = this.#context;
     const connection = this.#connection;
@@ -295,7 +306,7 @@ export class ClientHandshake implements PacketHandlers {
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
     const drawn = connect.clientId === '' ? this.#clientId : undefined;
     const offer = { limits, packetBytesMax, assignedClientId: drawn };
-    const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
+    const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...authProperties } : noProperties;
     const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
     if (size > terms.packetBytesMax) {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
@@ -304,10 +315,10 @@ export class ClientHandshake implements PacketHandlers {
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const throttle = MessageThrottle.find({ context, holding, clientId, tenant });
-    const asking = (asked ?? throttle) && this.#createAsking(asked, throttle, level, holding);
+    const buffering = (asked ?? throttle) && this.#createBuffering(asked, throttle, level, holding);
     const client = new BrokerClient({
       context,
-      connection: asking ?? connection,
+      connection: buffering ?? connection,
       connect,
       willPairs: this.#willPairs,
       terms,
@@ -320,11 +331,11 @@ export class ClientHandshake implements PacketHandlers {
     const { user, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
     const sessionId = hasSession ? clientId : toClusterName(tenant, context.drawClientId());
-    const wish = {
+    const request = {
       clientId: sessionId,
       isClean,
       user,
-      will: toWholeWill(connect.will, this.#willPairs),
+      will: unpackWill(connect.will, this.#willPairs),
       level,
       expiryMs,
       receiveMax,
@@ -332,7 +343,7 @@ export class ClientHandshake implements PacketHandlers {
       asked,
       isClosing: () => connection.wasClosedByPeer === true && !connection.hasBacklog,
     };
-    this.#abandon = context.openSession(client, wish, (opened) => {
+    this.#abandon = context.openSession(client, request, (opened) => {
       this.#endLogin(typeof opened !== 'number');
       if (connection.closed) return false;
       if (typeof opened === 'number') {
@@ -348,30 +359,30 @@ export class ClientHandshake implements PacketHandlers {
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
       connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
-      this.#asking = asking;
-      this.#checkRights(client, principal, opened);
+      this.#buffering = buffering;
+      this.#checkPermissions(client, principal, opened);
       client.open(opened);
       connection.proceed();
       return true;
     });
   }
 
-  #createAsking(
-    asked: AskedRights | undefined,
+  #createBuffering(
+    permissions: AuthorizerPermissions | undefined,
     throttle: MessageThrottle | undefined,
     level: MqttLevel,
     holding: Holding,
-  ): AskingConnection {
+  ): BufferingConnection {
     const count = (bytes: number): void => holding.add('connections', 0, bytes);
-    asked?.countWith(count);
+    permissions?.countWith(count);
     const { limits, clock } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
     const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
     const filtersMax = findPacketFiltersMax(limits);
-    return new AskingConnection({
+    return new BufferingConnection({
       connection: this.#connection,
-      asked,
+      asked: permissions,
       throttle,
       level,
       topicAliasMax,
@@ -387,16 +398,16 @@ export class ClientHandshake implements PacketHandlers {
    * Removes subscriptions that are no longer allowed. A persistent session may have made them with earlier permissions,
    * or at another listener.
    */
-  #checkRights(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
+  #checkPermissions(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
     const { reports } = this.#context;
     const { subscriptions } = entry.session;
     for (const { text, filter, group } of subscriptions.values()) {
-      const why = this.#findWhyLost(client.user, principal, { filter, group });
+      const why = this.#findDenialReason(client.user, principal, { filter, group });
       if (why === undefined) continue;
       reports.add('filtersRefused', client.clientId, why, text);
       void entry.unsubscribe(text);
     }
-    this.#asking?.open({
+    this.#buffering?.open({
       handlers: client,
       subscriptions: () => subscriptions.values(),
       onRulings: this.#context.forgetReaders,
@@ -404,13 +415,17 @@ export class ClientHandshake implements PacketHandlers {
     });
   }
 
-  #findWhyLost(user: string | undefined, principal: Principal, wanted: Subjects['mqtt-subscribe']): string | undefined {
-    const { filter, group } = wanted;
+  #findDenialReason(
+    user: string | undefined,
+    principal: Principal,
+    subject: Subjects['mqtt-subscribe'],
+  ): string | undefined {
+    const { filter, group } = subject;
     if (!this.#context.gate.mayJoin(user, group)) return 'its group now belongs to other users';
     // Such a filter can stay, because each message is checked on delivery. A group member cannot: it would take
     // messages from the other members and then drop them.
     if (group === undefined && !principal.readsAllMqtt) return undefined;
-    const isAllowed = this.#mount?.has(filter) !== false && principal.allows('mqtt-subscribe', wanted);
+    const isAllowed = this.#mount?.has(filter) !== false && principal.allows('mqtt-subscribe', subject);
     return isAllowed ? undefined : 'its stored session has a filter that it may not subscribe to';
   }
 
@@ -435,10 +450,10 @@ export class ClientHandshake implements PacketHandlers {
     const { level, clientId, properties } = client;
     const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
     // To fit the client's packet size limit, omit the reason string, or else the whole CONNACK.
-    const answers = [{ reasonString: why }, noProperties].map((told) =>
-      writeConnack(level, { sessionPresent: false, code, properties: told }),
+    const candidates = [{ reasonString: why }, noProperties].map((authProperties) =>
+      writeConnack(level, { sessionPresent: false, code, properties: authProperties }),
     );
-    const connack = answers.find((packet) => packet !== undefined && packet.length <= bytesMax);
+    const connack = candidates.find((packet) => packet !== undefined && packet.length <= bytesMax);
     refuseClient(this.#context, this.#connection, { clientId: clientId.slice(0, 200), code, reason: why, connack });
   }
 }
@@ -485,7 +500,7 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
 /** Maximum time that a CONNECT waits for the backlog of the previous connection. */
 const earlierBacklogMs = 1000;
 
-const droppedText =
+const droppedReason =
   'its connection ended while the message waited for a rate such as messagesPerSecondMax, the time slice of its tenant, its permissions or an earlier message';
 
 const unavailable: Verdict = { kind: 'refused', reason: 'unavailable' };

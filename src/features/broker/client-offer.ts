@@ -7,10 +7,10 @@ import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 
 /** The MQTT features that a broker can disable. */
-type Offer = Pick<ResolvedBrokerLimits, 'qosMax' | 'retainAvailable'>;
+type Capabilities = Pick<ResolvedBrokerLimits, 'qosMax' | 'retainAvailable'>;
 
 /** The reason code and message with which a connection is closed or refused. */
-export interface OfferFault {
+export interface CapabilityError {
   readonly code: number;
   readonly why: string;
 }
@@ -19,31 +19,31 @@ export interface OfferFault {
  * Returns an error if a message or a will uses a feature that the broker has disabled (MQTT 5, 3.2.2.3.4 and
  * 3.2.2.3.5).
  */
-export function findOfferFault(
+export function findCapabilityError(
   { qos, retain }: Pick<MessageFields, 'qos' | 'retain'>,
-  { qosMax, retainAvailable }: Offer,
-): OfferFault | undefined {
-  if (qos > qosMax) return qosFault;
-  return retain && !retainAvailable ? retainFault : undefined;
+  { qosMax, retainAvailable }: Capabilities,
+): CapabilityError | undefined {
+  if (qos > qosMax) return qosError;
+  return retain && !retainAvailable ? retainError : undefined;
 }
 
-const qosFault = { code: codes.qosUnsupported, why: 'its message or will has a QoS above qosMax' };
-const retainFault = {
+const qosError = { code: codes.qosUnsupported, why: 'its message or will has a QoS above qosMax' };
+const retainError = {
   code: codes.retainUnsupported,
   why: 'its message or will is retained, and retainAvailable is false',
 };
 
 /** Returns the error with which a client is refused because of its will, if any. */
-export function findWillFault(
+export function findWillError(
   will: WillFields,
-  limits: Offer & Pick<ResolvedBrokerLimits, 'payloadBytesMax'>,
-): OfferFault | undefined {
-  if (will.payload.length <= limits.payloadBytesMax) return findOfferFault(will, limits);
+  limits: Capabilities & Pick<ResolvedBrokerLimits, 'payloadBytesMax'>,
+): CapabilityError | undefined {
+  if (will.payload.length <= limits.payloadBytesMax) return findCapabilityError(will, limits);
   return { code: codes.tooLarge, why: 'the payload of its will is larger than payloadMax' };
 }
 
 /** Returns the CONNACK properties that announce the disabled features. */
-export function offerToProperties({ qosMax, retainAvailable }: Offer): Properties {
+export function capabilitiesToProperties({ qosMax, retainAvailable }: Capabilities): Properties {
   return { ...(qosMax < 2 && { qosMax }), ...(!retainAvailable && { retainAvailable: 0 }) };
 }
 

@@ -45,7 +45,7 @@ export class ClientReports {
     tally.count += 1;
     tally.lastAt = clock.wallMs();
     tally.why = why;
-    tally.topic = topic?.slice(0, textLengthMax);
+    tally.topic = topic?.slice(0, stringLengthMax);
     const now = clock.now();
     if (now - tally.loggedAt < logPeriodMs) return;
     tally.loggedAt = now;
@@ -80,8 +80,8 @@ export class ClientReports {
   #log(clientId: string, { kind, count, why, topic }: Tally): void {
     const log = this.#logs.get(kind) ?? new LimitedLog(this.#deps.logger, this.#deps.clock);
     this.#logs.set(kind, log);
-    log.warn(texts[kind] ?? 'a message for an MQTT client was dropped', {
-      ...(clientId === '' ? {} : { clientId: clientId.slice(0, textLengthMax) }),
+    log.warn(logMessages[kind] ?? 'a message for an MQTT client was dropped', {
+      ...(clientId === '' ? {} : { clientId: clientId.slice(0, stringLengthMax) }),
       ...(topic === undefined ? {} : { topic }),
       reason: why,
       ...(count === 1 ? {} : { count }),
@@ -90,10 +90,10 @@ export class ClientReports {
 }
 
 const clientsMax = 10_000;
-const textLengthMax = 200;
+const stringLengthMax = 200;
 const logPeriodMs = 60_000;
 
-const texts: Readonly<Partial<Record<Counter, string>>> = {
+const logMessages: Readonly<Partial<Record<Counter, string>>> = {
   messagesRefused: 'a message of an MQTT client was refused',
   filtersRefused: 'an MQTT client may not subscribe to a filter',
   violations: 'an MQTT client was disconnected because it broke a rule of MQTT',

@@ -2,7 +2,7 @@ import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
 import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
-import { offerToProperties } from './client-offer.js';
+import { capabilitiesToProperties } from './client-offer.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
@@ -55,9 +55,9 @@ function findKeepAlive({ level, keepAlive }: ConnectPacket, { keepAliveMaxMs }: 
 }
 
 /** Before MQTT 5, a persistent session has no expiry of its own, so it gets the maximum. */
-function findExpiry({ level, cleanStart, properties }: ConnectPacket, mostMs: number): number {
-  if (level < 5) return cleanStart ? 0 : mostMs;
-  return Math.min(mostMs, expiryToMs(properties.sessionExpiry ?? 0));
+function findExpiry({ level, cleanStart, properties }: ConnectPacket, maxMs: number): number {
+  if (level < 5) return cleanStart ? 0 : maxMs;
+  return Math.min(maxMs, expiryToMs(properties.sessionExpiry ?? 0));
 }
 
 /** Converts a session expiry interval. The maximum value means that it never expires. */
@@ -66,7 +66,7 @@ export function expiryToMs(seconds: number): number {
 }
 
 /** Returns the reason code with which a CONNECT is refused before authentication, if any. */
-export function findConnectFault({ level, clientId, cleanStart, will }: ConnectPacket): number | undefined {
+export function findConnectError({ level, clientId, cleanStart, will }: ConnectPacket): number | undefined {
   if (clientId.length > clientIdLengthMax) return codes.clientIdInvalid;
   // In MQTT 3.1.1, a client without an id cannot have a persistent session (3.1.3.1). MQTT 3.1 always requires an id.
   if (clientId === '' && (level === 3 || (level === 4 && !cleanStart))) return codes.clientIdInvalid;
@@ -92,14 +92,14 @@ export function connackProperties(
   },
 ): Properties {
   const { limits, packetBytesMax, assignedClientId } = offer;
-  const askedMs = expiryToMs(properties.sessionExpiry ?? 0);
+  const requestedMs = expiryToMs(properties.sessionExpiry ?? 0);
   return {
     receiveMax: limits.inFlightMax,
-    ...offerToProperties(limits),
+    ...capabilitiesToProperties(limits),
     // The Maximum Packet Size of MQTT includes the header; the limit of the listener does not.
     packetBytesMax: packetBytesMax + 1 + variableIntegerLength(packetBytesMax),
     ...(limits.topicAliasMax === 0 ? {} : { topicAliasMax: limits.topicAliasMax }),
-    ...(terms.expiryMs === askedMs ? {} : { sessionExpiry: Math.floor(terms.expiryMs / 1000) }),
+    ...(terms.expiryMs === requestedMs ? {} : { sessionExpiry: Math.floor(terms.expiryMs / 1000) }),
     ...(terms.keepAliveMs === keepAlive * 1000 ? {} : { serverKeepAlive: terms.keepAliveMs / 1000 }),
     ...(assignedClientId === undefined ? {} : { assignedClientId }),
   };
@@ -111,10 +111,10 @@ export function connackProperties(
  */
 export function withReason(
   { wantsReasons, packetBytesMax }: ClientTerms,
-  answers: readonly number[],
+  reasonCodes: readonly number[],
   write: (reason?: string) => Uint8Array,
 ): Uint8Array {
-  const refusal = wantsReasons ? answers.find((code) => code >= 0x80) : undefined;
+  const refusal = wantsReasons ? reasonCodes.find((code) => code >= 0x80) : undefined;
   const reason = refusal === undefined ? undefined : findReasonString(refusal);
   if (reason === undefined) return write();
   const packet = write(reason);

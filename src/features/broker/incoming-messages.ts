@@ -15,7 +15,7 @@ import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
-import { findOfferFault } from './client-offer.js';
+import { findCapabilityError } from './client-offer.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import type { Outcome } from './cluster/outcome.js';
 import type { SessionEntry } from './session-entry.js';
@@ -69,11 +69,11 @@ export class IncomingMessages {
    * Number of QoS 2 messages on this connection that await PUBREL. They count against the client's send quota (MQTT 5,
    * 4.9).
    */
-  #open = 0;
+  #openQos2Count = 0;
   /** Unsent acknowledgements in arrival order (4.6). Undefined when there are none. */
-  #pending: PendingAnswer[] | undefined;
+  #pending: PendingAck[] | undefined;
   /** The most recent unresolved outcome, and the messages that share it. */
-  #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAnswer[] } | undefined;
+  #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAck[] } | undefined;
   /** True while a QoS 0 message waits for its outcome, which pauses reading. */
   #isHeld = false;
   /** Resolves when the last message that waits for the device directory has been published or refused. */
@@ -84,7 +84,7 @@ export class IncomingMessages {
    * Cancels the acknowledgement timeout. An acknowledgement does not cancel it, so a connection needs at most one timer
    * per minute.
    */
-  #cancelWatch: CancelTimer | undefined;
+  #cancelTimeout: CancelTimer | undefined;
   /** Latency measurement of the message being read, until its acknowledgement takes it over. */
   #timing: Timing | undefined;
 
@@ -110,7 +110,7 @@ export class IncomingMessages {
 
   /** Called when the connection has ended. */
   end(): void {
-    this.#cancelWatch?.();
+    this.#cancelTimeout?.();
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
@@ -119,17 +119,17 @@ export class IncomingMessages {
     if (qos > 0) this.#timing = context.acknowledgements?.begin(context.clock);
     const topic = this.#findTopic(packet);
     if (topic === undefined) return 'stop';
-    const fault = topic === this.#validTopic ? undefined : findTopicError(topic);
-    if (fault === 'violation') return client.violate(codes.topicInvalid, 'the topic of a message has a wildcard');
-    const unoffered = findOfferFault(packet, context.limits);
-    if (unoffered !== undefined) return client.violate(unoffered.code, unoffered.why);
-    if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
-    if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
+    const error = topic === this.#validTopic ? undefined : findTopicError(topic);
+    if (error === 'violation') return client.violate(codes.topicInvalid, 'the topic of a message has a wildcard');
+    const unsupported = findCapabilityError(packet, context.limits);
+    if (unsupported !== undefined) return client.violate(unsupported.code, unsupported.why);
+    if (qos === 2 && session.hasIncoming(packetId)) return this.#respond(qos, packetId, 0);
+    if (qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax) {
       return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
     if (qos === 2 && !this.#openIncoming(packetId)) return 'stop';
     this.#count(packet.payload.length);
-    return fault === undefined ? this.#take(packet, topic) : this.#refuse(packet, codes.topicInvalid, topic);
+    return error === undefined ? this.#take(packet, topic) : this.#refuse(packet, codes.topicInvalid, topic);
   }
 
   #count(bytes: number): void {
@@ -152,11 +152,11 @@ export class IncomingMessages {
    */
   #openIncoming(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
-    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasCapacityToRetain(holding.payer.owner)) {
+    if (this.#openQos2Count >= context.limits.inFlightMax && !holding.usage.hasCapacityToRetain(holding.payer.owner)) {
       this.#closeForHeap();
       return false;
     }
-    this.#open += 1;
+    this.#openQos2Count += 1;
     session.openIncoming(packetId);
     return true;
   }
@@ -171,13 +171,13 @@ export class IncomingMessages {
     const { qos, packetId } = packet;
     const message = this.#toMessage(packet, topic);
     const decoded = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
-    const isPlain = decoded === 'topic-invalid' && !this.#mustTakeTurns;
+    const isPlain = decoded === 'topic-invalid' && !this.#mustSerialize;
     const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
     if (typeof outcome === 'number') {
       if (isPlain) device?.onPlainMessage(message, outcome);
-      return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
+      return outcome < 0x80 ? this.#respond(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
     }
-    this.#answerLater(this.#createAnswer(packet, topic, isPlain), this.#freeIfRefused(packet, outcome));
+    this.#respondLater(this.#createAck(packet, topic, isPlain), this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -193,11 +193,11 @@ export class IncomingMessages {
     const outcome =
       this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic, true), delayMs, packetId);
     if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
-    this.#answerLater(this.#createAnswer(packet, whole, false), this.#freeIfRefused(packet, outcome));
+    this.#respondLater(this.#createAck(packet, whole, false), this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
-  get #mustTakeTurns(): boolean {
+  get #mustSerialize(): boolean {
     return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
   }
 
@@ -209,7 +209,7 @@ export class IncomingMessages {
       const toCode = (outcome: MessageOutcome): number => joinOutcomes(outcome, codes.noSubscribers, terms);
       return typeof decoded === 'string' ? toCode(decoded) : decoded.then(toCode);
     }
-    if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
+    if (this.#mustSerialize) return this.#publishInOrder(message, packetId, decoded);
     const published = entry.publish(message, packetId);
     if (typeof published !== 'number') return joinLater(decoded, published, terms);
     if (typeof decoded === 'string') return joinOutcomes(decoded, published, terms);
@@ -217,7 +217,7 @@ export class IncomingMessages {
   }
 
   /** Publishes a message after the gateway has decided on it, and after the client's earlier messages. */
-  async #publishInTurn(
+  async #publishInOrder(
     message: Message,
     packetId: number,
     decoded: MessageOutcome | Promise<MessageOutcome>,
@@ -240,7 +240,7 @@ export class IncomingMessages {
 
   onPubrel(packetId: number): void {
     const { session, entry, terms, client } = this.#deps;
-    if (session.hasIncoming(packetId)) this.#close();
+    if (session.hasIncoming(packetId)) this.#closeQos2();
     const complete = (code: number): void => {
       if (code === codes.busy) client.close(code, 'its session could not be stored');
       else client.send(writeAcknowledgement('pubcomp', packetId, terms.level < 5 ? 0 : code));
@@ -262,7 +262,7 @@ export class IncomingMessages {
     context.counters.messagesIn += 1;
     if (qos === 2 && !session.hasIncoming(packetId) && !this.#openIncoming(packetId)) return 'stop';
     this.#report(topic, codes.tooLarge);
-    this.#answer(qos, packetId, 0);
+    this.#respond(qos, packetId, 0);
     return 'more';
   }
 
@@ -307,9 +307,9 @@ export class IncomingMessages {
     const { qos, packetId } = packet;
     if (!this.#mayBeOpenInSlot(qos) || code === codes.busy) {
       this.#report(topic, code);
-      return this.#answer(qos, packetId, code);
+      return this.#respond(qos, packetId, code);
     }
-    this.#answerLater(this.#createAnswer(packet, topic, false), this.#deps.entry.refuse(packetId, code));
+    this.#respondLater(this.#createAck(packet, topic, false), this.#deps.entry.refuse(packetId, code));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -350,7 +350,7 @@ export class IncomingMessages {
     });
   }
 
-  #createAnswer({ qos, packetId, retain }: PublishPacket, topic: string, isPlain: boolean): AwaitedAnswer {
+  #createAck({ qos, packetId, retain }: PublishPacket, topic: string, isPlain: boolean): AwaitedAck {
     return {
       qos,
       packetId,
@@ -373,10 +373,10 @@ export class IncomingMessages {
    * Enforces an overall timeout for the oldest pending acknowledgement. Each step has its own deadline, but steps add
    * up, and some wait for earlier messages.
    */
-  #watch(): void {
+  #checkTimeout(): void {
     const { context, client } = this.#deps;
     const cameAt = this.#pending?.[0]?.cameAt;
-    this.#cancelWatch = undefined;
+    this.#cancelTimeout = undefined;
     if (cameAt === undefined) return;
     const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
     if (context.clock.now() >= dueAt) {
@@ -385,28 +385,29 @@ export class IncomingMessages {
     }
     // Nearly every message is stored in time. So all connections share a timer tick shortly before the deadline, and
     // only a late message needs its own timer.
-    const watch = (): void => this.#watch();
-    this.#cancelWatch = atGridBefore(context.clock, lookMs, dueAt, watch) ?? context.clock.setTimer(dueAt, watch);
+    const watch = (): void => this.#checkTimeout();
+    this.#cancelTimeout =
+      atGridBefore(context.clock, timeoutTickMs, dueAt, watch) ?? context.clock.setTimer(dueAt, watch);
   }
 
   /**
    * Acknowledges a message when its outcome resolves. The messages of a burst usually share one outcome promise, so
    * only the first attaches a handler.
    */
-  #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
+  #respondLater(ack: AwaitedAck, outcome: Promise<number>): void {
     this.#deps.context.waiting.count += 1;
-    this.#deps.context.logins.noteArrival(answer.cameAt);
-    if (answer.qos === 0) this.#hold();
-    else if (this.#pending === undefined) this.#pending = [answer];
-    else this.#pending.push(answer);
-    if (this.#cancelWatch === undefined) this.#watch();
+    this.#deps.context.logins.noteArrival(ack.cameAt);
+    if (ack.qos === 0) this.#hold();
+    else if (this.#pending === undefined) this.#pending = [ack];
+    else this.#pending.push(ack);
+    if (this.#cancelTimeout === undefined) this.#checkTimeout();
     if (this.#awaited?.outcome === outcome) {
-      this.#awaited.answers.push(answer);
+      this.#awaited.answers.push(ack);
       return;
     }
-    const answers = [answer];
-    this.#awaited = { outcome, answers };
-    void outcome.then((code) => this.#onOutcome(answers, code));
+    const acks = [ack];
+    this.#awaited = { outcome, answers: acks };
+    void outcome.then((code) => this.#onOutcome(acks, code));
   }
 
   #hold(): void {
@@ -420,16 +421,16 @@ export class IncomingMessages {
     return this.#deps.context.unfinished.delete(this.#deps.session);
   }
 
-  #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
-    this.#deps.context.waiting.count -= answers.length;
-    const cameAt = answers[0]?.cameAt;
+  #onOutcome(acks: readonly AwaitedAck[], code: number): void {
+    this.#deps.context.waiting.count -= acks.length;
+    const cameAt = acks[0]?.cameAt;
     if (cameAt !== undefined) this.#deps.context.logins.noteOutcome(cameAt);
-    if (this.#awaited?.answers === answers) this.#awaited = undefined;
-    for (const answer of answers) {
-      answer.code = code;
-      if (answer.qos === 0 && !this.#release()) continue;
-      if (answer.isPlain) this.#deps.device?.onPlainMessage(answer, code);
-      if (code >= 0x80) this.#report(answer.topic, code);
+    if (this.#awaited?.answers === acks) this.#awaited = undefined;
+    for (const ack of acks) {
+      ack.code = code;
+      if (ack.qos === 0 && !this.#release()) continue;
+      if (ack.isPlain) this.#deps.device?.onPlainMessage(ack, code);
+      if (code >= 0x80) this.#report(ack.topic, code);
     }
     const pending = this.#pending ?? [];
     for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
@@ -441,7 +442,7 @@ export class IncomingMessages {
     this.#deps.client.proceed();
   }
 
-  #answer(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
+  #respond(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
     if (qos === 0) return 'more';
     const timing = this.#takeTiming();
     if (this.#pending === undefined || this.#pending.length === 0) this.#acknowledge(qos, packetId, code, timing);
@@ -463,23 +464,23 @@ export class IncomingMessages {
       this.#deps.holding.usage.reportLoss(`${session.clientId} is above a limit, and MQTT 3.1.1 cannot refuse`);
     }
     // After a refusal the client sends no PUBREL (4.3.3).
-    if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
+    if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#closeQos2();
     const kind = qos === 1 ? 'puback' : 'pubrec';
     client.send(
       known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known),
     );
   }
 
-  /** Decrements `#open`, but not below 0, because messages of an earlier connection were not counted. */
-  #close(): void {
-    if (this.#open > 0) this.#open -= 1;
+  /** Decrements `#openQos2Count`, but not below 0, because messages of an earlier connection were not counted. */
+  #closeQos2(): void {
+    if (this.#openQos2Count > 0) this.#openQos2Count -= 1;
   }
 }
 
 /** Maximum time from a message to its acknowledgement. */
 const acknowledgeMsMax = 60_000;
 /** Period of the shared timer tick for acknowledgement timeouts. */
-const lookMs = 1000;
+const timeoutTickMs = 1000;
 /**
  * When more messages than this are waiting in the broker, each client is limited to `busyInFlightMax`. A waiting report
  * takes a few KiB, and a longer queue adds no throughput: its reports only time out, which closes their connections.
@@ -491,7 +492,7 @@ const waitingMax = 16_384;
  */
 const busyInFlightMax = 8;
 
-interface PendingAnswer {
+interface PendingAck {
   readonly qos: Qos;
   readonly packetId: number;
   /** The reason code. Undefined until the outcome is known. */
@@ -501,7 +502,7 @@ interface PendingAnswer {
   readonly timing: Timing | undefined;
 }
 
-interface AwaitedAnswer extends PendingAnswer {
+interface AwaitedAck extends PendingAck {
   readonly cameAt: MonotonicMs;
   readonly topic: string;
   readonly retain: boolean;

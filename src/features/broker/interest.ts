@@ -24,9 +24,9 @@ export class Interest {
   #known: Promise<void> | 'unasked' | undefined;
   #subscription: BusSubscription | undefined;
   /** The complete filters, with which other nodes narrow what they send to this subscription. */
-  #wanted: RequestedPatterns | undefined;
+  #exactPatterns: RequestedPatterns | undefined;
   /** The confirmation that starts after this turn of the event loop. All changes in the turn share it. */
-  #asking: Promise<void> | undefined;
+  #nextConfirmation: Promise<void> | undefined;
   /** Filters whose removal is deferred. Until then, they only attract messages that no client gets. */
   readonly #unneeded: string[] = [];
   #deletesLeft = deletesPerTurn;
@@ -64,7 +64,7 @@ export class Interest {
     const isNew = newAt >= this.#depthAt;
     while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
     if (isNew) this.#change(newAt === widestAt);
-    if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
+    if (this.#exactPatterns?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#nextConfirmation ?? 'unasked';
   }
 
   /** Removes a filter. A client may remove thousands together, so removals above `deletesPerTurn` are deferred. */
@@ -92,7 +92,7 @@ export class Interest {
   }
 
   #deleteNow(filter: string): void {
-    this.#wanted?.delete(filterToPattern(filter));
+    this.#exactPatterns?.delete(filterToPattern(filter));
     let isGone = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
@@ -121,11 +121,11 @@ export class Interest {
     };
     const known = new Promise<void>((resolve) => {
       this.#clock.afterTurn(() => {
-        this.#asking = undefined;
+        this.#nextConfirmation = undefined;
         resolve(this.#subscription?.ready({ scope: 'cluster', timeoutMs: readyMs }));
       });
     }).then(end, end);
-    this.#asking = known;
+    this.#nextConfirmation = known;
     this.#known = known;
     return known;
   }
@@ -165,7 +165,7 @@ export class Interest {
     if (patterns.length === 0) this.#unsubscribe();
     else if (this.#subscription === undefined) {
       this.#subscription = this.#bus.subscribe(patterns, this.#handler, { ...withoutQueue, id: 'mqtt-broker' });
-      this.#wanted = this.#bus.forwarding?.narrow(this.#subscription);
+      this.#exactPatterns = this.#bus.forwarding?.narrow(this.#subscription);
     } else this.#subscription.update(patterns);
   }
 }

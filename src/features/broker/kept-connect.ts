@@ -9,7 +9,7 @@ import { writeProperties } from '../../io/mqtt/machine/write-packet.js';
  * The user properties of a will in encoded form. As objects they would take up to twenty times the memory, and on the
  * heap.
  */
-export interface PackedPairs {
+export interface PackedUserProperties {
   readonly bytes: Uint8Array;
   /**
    * True if the decoded properties are large. The heap guard drops such a will, because publishing thousands of them
@@ -21,25 +21,25 @@ export interface PackedPairs {
 const lightBytesMax = 16_384;
 
 /**
- * Returns the CONNECT without user properties. Those of the packet are unused, and `packWillPairs` preserves those of
+ * Returns the CONNECT without user properties. Those of the packet are unused, and `packWillProperties` preserves those of
  * the will.
  */
-export function withoutPairs(connect: ConnectPacket): ConnectPacket {
+export function withoutUserProperties(connect: ConnectPacket): ConnectPacket {
   const { properties, will } = connect;
   if ((properties.userProperties ?? will?.properties.userProperties) === undefined) return connect;
   return {
     ...connect,
-    properties: dropPairs(properties),
-    will: will && { ...will, properties: dropPairs(will.properties) },
+    properties: dropUserProperties(properties),
+    will: will && { ...will, properties: dropUserProperties(will.properties) },
   };
 }
 
-function dropPairs({ userProperties: _dropped, ...others }: Properties): Properties {
+function dropUserProperties({ userProperties: _dropped, ...others }: Properties): Properties {
   return others;
 }
 
 /** Encodes the user properties of the will. Returns `undefined` if there are none. */
-export function packWillPairs({ will }: ConnectPacket): PackedPairs | undefined {
+export function packWillProperties({ will }: ConnectPacket): PackedUserProperties | undefined {
   const userProperties = will?.properties.userProperties;
   if (userProperties === undefined) return undefined;
   const writer = new ByteWriter();
@@ -48,7 +48,10 @@ export function packWillPairs({ will }: ConnectPacket): PackedPairs | undefined 
 }
 
 /** Restores the will with its user properties. Do not retain the result. */
-export function toWholeWill(will: WillFields | undefined, pairs: PackedPairs | undefined): WillFields | undefined {
+export function unpackWill(
+  will: WillFields | undefined,
+  pairs: PackedUserProperties | undefined,
+): WillFields | undefined {
   if (will === undefined || pairs === undefined) return will;
   const read = readProperties(new ByteReader(pairs.bytes), 'will');
   return typeof read === 'string' ? will : { ...will, properties: { ...will.properties, ...read } };

@@ -94,18 +94,18 @@ async function withCode(
  * private temporary directory.
  */
 async function openBroker(node: HostNode, given: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
-  let folder: string | undefined;
+  let directory: string | undefined;
   const withPath = async (options: Options, field: string): Promise<Options> => {
     const name = String(options[field]);
     const file = files.get(name);
     if (file === undefined) return options;
-    folder ??= await mkdtemp(join(tmpdir(), 'scalebus-broker-'));
-    const path = join(folder, `file-${encodeURIComponent(name)}`);
+    directory ??= await mkdtemp(join(tmpdir(), 'scalebus-broker-'));
+    const path = join(directory, `file-${encodeURIComponent(name)}`);
     await writeFile(path, base64ToBytes(file.base64));
     return { ...options, [field]: path };
   };
   const remove = async (): Promise<void> =>
-    folder === undefined ? undefined : rm(folder, { recursive: true, force: true });
+    directory === undefined ? undefined : rm(directory, { recursive: true, force: true });
   /**
    * Resolves the attached files in the options of the broker or of one listener. `written` holds that part of the
    * document twice: with the contents of files, and as raw source.
@@ -187,8 +187,8 @@ function createListenerKind(
 async function checkNewPorts({ parts }: HostNode, next: ListenerPlan, open: ListenerPlan): Promise<void> {
   for (const address of next.addresses) {
     if (address.port === 0 || open.addresses.some(({ port }) => port === address.port)) continue;
-    const trial = await parts.deviceConnections.listen(address, (connection) => connection.destroy());
-    await trial.close();
+    const probe = await parts.deviceConnections.listen(address, (connection) => connection.destroy());
+    await probe.close();
   }
 }
 

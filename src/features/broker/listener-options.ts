@@ -29,9 +29,9 @@ export function resolveListener(
   sharedTls: MqttTls | undefined,
 ): ResolvedListener {
   const { url, advertise, origins, mountPoint, proxyProtocol, tls = sharedTls } = listener;
-  const place = findListenerPlace(url);
-  if (place === undefined) throw optionError('option listen', `give ${listenerForms}`, url);
-  const isSecure = place.scheme === 'mqtts' || place.scheme === 'wss';
+  const parsed = findListenerAddress(url);
+  if (parsed === undefined) throw optionError('option listen', `give ${listenerForms}`, url);
+  const isSecure = parsed.scheme === 'mqtts' || parsed.scheme === 'wss';
   if (isSecure && tls === undefined) throw optionError('option tls', `give cert and key for ${url}`, undefined);
   if (!isSecure && listener.tls !== undefined) {
     throw optionError('option listen', 'give mqtts:// or wss:// with tls', url);
@@ -40,7 +40,7 @@ export function resolveListener(
     throw optionError('option advertise', 'give host:port', advertise);
   }
   return {
-    ...place,
+    ...parsed,
     advertise,
     origins,
     mountPoint,
@@ -53,7 +53,7 @@ export function resolveListener(
 export const listenerForms = 'HOST:PORT, a URL with mqtt://, mqtts://, ws:// or wss://, or unix:PATH';
 
 /** Parses the address of a listener. Returns `undefined` if it is invalid. */
-export function findListenerPlace(url: string): Pick<ResolvedListener, 'scheme' | 'address' | 'path'> | undefined {
+export function findListenerAddress(url: string): Pick<ResolvedListener, 'scheme' | 'address' | 'path'> | undefined {
   const [, file] = /^unix:(?:\/\/)?(.+)$/.exec(url) ?? [];
   if (file !== undefined) return { scheme: 'unix', address: { host: resolve(file), port: 0 }, path: undefined };
   const [, scheme, host = '', path] = /^(?:(mqtts?|wss?):\/\/)?([^/]+)(?:\/|(\/.+))?$/.exec(url) ?? [];

@@ -59,10 +59,10 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
   // The access files and the deny list are read before the broker exists.
-  let made: Broker | undefined;
-  const gates = await openGates(plan, files, () => made);
+  let created: Broker | undefined;
+  const gates = await openGates(plan, files, () => created);
   const gate = must(gates[0], 'a listener');
-  const denials = new SharedDenyList(node, gate.denyList, () => made?.enforceDenyList());
+  const denials = new SharedDenyList(node, gate.denyList, () => created?.enforceDenyList());
   onStop(await denials.start());
   const isAlone = watchAlone(plan);
   const users = new UserQuotas(usageOf(node), {
@@ -91,8 +91,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     devices: await openDevices(plan, users),
     isAlone,
   });
-  made = broker;
-  const metrics = showBroker(plan, broker);
+  created = broker;
+  const metrics = registerBrokerMetrics(plan, broker);
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
   onStop(async () => void (await Promise.all(listeners.map(({ stop }) => stop()))));
@@ -176,7 +176,7 @@ async function openDevices(
   return devices;
 }
 
-function showBroker({ node, counters }: BrokerPlan, { logins }: Broker): CounterMetrics {
+function registerBrokerMetrics({ node, counters }: BrokerPlan, { logins }: Broker): CounterMetrics {
   return new CounterMetrics(node.parts, () => {
     const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...others } = counters;
     const { delayed, delayedBytes: _delayedBytes, ...events } = others;

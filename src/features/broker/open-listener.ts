@@ -65,7 +65,7 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
   await server.servePackets(deps.owner);
   const address = server.local;
   const labels = { transport: scheme, address: addressToText(address) };
-  const shown = new CounterMetrics(parts, () => {
+  const counterMetrics = new CounterMetrics(parts, () => {
     const { connections, clients, ...counters } = server.counters;
     const events = { ...counters, handshakesFailed: layered.failed };
     return [
@@ -76,7 +76,7 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
   });
   const isReachable = !/^(?:0\.0\.0\.0|::|\/.*)$/.test(address.host) && listener.proxies === undefined;
   const advertised = listener.advertise ?? (isReachable ? labels.address : undefined);
-  const stop = (): Promise<void> => server.stop().finally(() => shown.stop());
+  const stop = (): Promise<void> => server.stop().finally(() => counterMetrics.stop());
   return {
     scheme,
     address,

@@ -18,11 +18,11 @@ export class RetainedSender {
   readonly #entry: SessionEntry;
   readonly #onIdle: () => void;
   /** The subscriptions to serve, by filter string. The first one is in progress. */
-  readonly #wanted = new Map<string, Subscription>();
+  readonly #pending = new Map<string, Subscription>();
   #isRunning = false;
   #wake: (() => void) | undefined;
   /** Set when the connection has ended: the number of messages that may still be queued in the session. */
-  #left: number | undefined;
+  #remaining: number | undefined;
 
   /** `onIdle` is called when all subscriptions have been served. */
   constructor(context: BrokerContext, entry: SessionEntry, onIdle: () => void) {
@@ -32,13 +32,13 @@ export class RetainedSender {
   }
 
   add(subscription: Subscription): void {
-    this.#wanted.delete(subscription.text);
-    this.#wanted.set(subscription.text, subscription);
+    this.#pending.delete(subscription.text);
+    this.#pending.set(subscription.text, subscription);
     if (!this.#isRunning) void this.#run();
   }
 
   delete(text: string): void {
-    this.#wanted.delete(text);
+    this.#pending.delete(text);
   }
 
   /** Resumes sending when the client may have capacity again. */
@@ -52,22 +52,22 @@ export class RetainedSender {
    * queue.
    */
   end(): void {
-    this.#left = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
+    this.#remaining = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;
     this.proceed();
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
     const isFull = countSteps(filtersPerTurn);
-    for (const [text, subscription] of this.#wanted) {
+    for (const [text, subscription] of this.#pending) {
       try {
-        if (this.#left !== 0) await this.#send(subscription);
+        if (this.#remaining !== 0) await this.#send(subscription);
       } catch (error) {
         const why = `it did not get all retained messages: ${errorText(error)}`;
-        if (this.#left === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
+        if (this.#remaining === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
       }
-      if (this.#wanted.get(text) === subscription) this.#wanted.delete(text);
-      if (this.#left !== 0 && isFull()) await nextTurn(this.#context.clock);
+      if (this.#pending.get(text) === subscription) this.#pending.delete(text);
+      if (this.#remaining !== 0 && isFull()) await nextTurn(this.#context.clock);
     }
     this.#isRunning = false;
     this.#onIdle();
@@ -80,9 +80,9 @@ export class RetainedSender {
       // Take a message from the page only when it can be sent, because a newer one may replace it meanwhile.
       await this.#whenReady();
       for (const message of page) {
-        if (this.#left === 0 || this.#wanted.get(text) !== subscription) return;
+        if (this.#remaining === 0 || this.#pending.get(text) !== subscription) return;
         if (mayRead?.(message.topic) === false) continue;
-        if (this.#left !== undefined) this.#left -= 1;
+        if (this.#remaining !== undefined) this.#remaining -= 1;
         this.#entry.give(message, {
           qos: lesserQos(qos, message.qos),
           retain: true,
@@ -95,7 +95,7 @@ export class RetainedSender {
   }
 
   async #whenReady(): Promise<void> {
-    while (this.#left === undefined && !this.#entry.session.isReady) {
+    while (this.#remaining === undefined && !this.#entry.session.isReady) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

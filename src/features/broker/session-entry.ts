@@ -5,21 +5,21 @@ import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionObserver, type Subscription } from './machine/session.js';
-import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
+import type { SlotResponse, ConnectionRef, OpenCommand } from './machine/slot/commands.js';
 import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
 import { toEnvelope } from './machine/slot/slot-delayed.js';
 import type { DeliveryTerms, PacketUses, PlainSubscription } from './machine/slot/records.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
-import { type BusRoutes, fewFiltersMax } from './bus-routes.js';
+import { type BusRoutes, unslicedFiltersMax } from './bus-routes.js';
 import type { ClientEvents } from './client-events.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';
 import type { Outcome } from './cluster/outcome.js';
-import { answerToCode } from './cluster/slot-outbox.js';
+import { responseToCode } from './cluster/slot-outbox.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../cluster/access/usage.js';
-import type { LastTopic, UnheardTopics } from './unheard-topics.js';
+import type { LastTopic, NoSubscriberCheck } from './unheard-topics.js';
 
 /** The client of a session. */
 export interface SessionClient {
@@ -41,7 +41,7 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
-  readonly unheard: UnheardTopics | undefined;
+  readonly unheard: NoSubscriberCheck | undefined;
   /** True if the acknowledgement of a stored QoS 2 message also waits for its sinks. */
   readonly awaitsJobs: boolean;
   readonly pace: SenderPace | undefined;
@@ -63,12 +63,12 @@ export interface SessionDeps {
  * In both cases, non-shared subscriptions are also registered with `BusRoutes`. If the slot cannot store a change of
  * the subscriptions, the client is disconnected.
  */
-export class SessionEntry implements OfConnection, LastTopic {
+export class SessionEntry implements ConnectionRef, LastTopic {
   readonly clientId: string;
   readonly connection: string;
   readonly session: Session | RemoteSession;
   readonly isPresent: boolean;
-  /** With `lastRevision` and `isUnheard`, the last result that `UnheardTopics` cached for this client. */
+  /** With `lastRevision` and `isUnheard`, the last result that `NoSubscriberCheck` cached for this client. */
   lastTopic: string | undefined = undefined;
   lastRevision = -1;
   isUnheard = false;
@@ -87,7 +87,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     deps: SessionDeps,
     opening: OpenCommand,
     client: SessionClient,
-    opened: Extract<Answer, { kind: 'opened' }>,
+    opened: Extract<SlotResponse, { kind: 'opened' }>,
   ) {
     this.#deps = deps;
     this.#opening = opening;
@@ -132,7 +132,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const { clientId, connection } = this;
     return cluster
       .request(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
-      .then((answer) => this.#awaitSinks(answerToCode(answer)));
+      .then((response) => this.#awaitSinks(responseToCode(response)));
   }
 
   /**
@@ -162,7 +162,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const envelope = cluster.toBytes(
       toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#opening.account),
     );
-    const asked = cluster.request(
+    const request = cluster.request(
       clientId,
       message.qos === 2 && this.isStored
         ? { kind: 'receive', clientId, connection, packetId, message: envelope }
@@ -171,7 +171,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     // MQTT 3.1.1 cannot refuse a message. The limit is temporary, so withhold the acknowledgement and let the client
     // resend.
     const mustRepeat = this.#opening.connection.level < 5;
-    return asked.then(answerToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
+    return request.then(responseToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
   }
 
   /** Whether a message on this topic may be queued for a persistent session. */
@@ -201,7 +201,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     if (cluster.outbox.isFull) return codes.busy;
     this.#uses &&= countRelease(this.#uses, packetId);
     const released = cluster.request(clientId, { kind: 'release', clientId, connection, packetId });
-    return released.then(answerToCode);
+    return released.then(responseToCode);
   }
 
   /**
@@ -224,11 +224,11 @@ export class SessionEntry implements OfConnection, LastTopic {
   }
 
   /**
-   * Publishes the `subscribed` event for up to `most` new subscriptions. Programs react to it by sending messages, so
+   * Publishes the `subscribed` event for up to `max` new subscriptions. Programs react to it by sending messages, so
    * it must wait like the SUBACK.
    */
-  announce(most = Infinity): void {
-    const subscriptions = this.#unannounced?.splice(0, most) ?? [];
+  announce(max = Infinity): void {
+    const subscriptions = this.#unannounced?.splice(0, max) ?? [];
     if (this.#unannounced?.length === 0) this.#unannounced = undefined;
     for (const { text, qos } of subscriptions) {
       this.#deps.events.publish('subscribed', this.#opening, { filter: text, qos });
@@ -289,7 +289,7 @@ export class SessionEntry implements OfConnection, LastTopic {
     const { session } = this;
     this.#hasEnded = true;
     session.detach();
-    if (session.subscriptions.size > fewFiltersMax) this.#removeAll();
+    if (session.subscriptions.size > unslicedFiltersMax) this.#removeAll();
     for (const subscription of session.subscriptions.values()) this.#remove(subscription);
     if (session instanceof RemoteSession) return;
     for (const { shared = '', message } of session.takeShared(() => true)) {
@@ -313,9 +313,9 @@ export class SessionEntry implements OfConnection, LastTopic {
     const { cluster, clock, limits } = this.#deps;
     const { clientId } = this;
     const count = session.givenCount;
-    const answer = await cluster.request(clientId, { kind: 'list', clientId });
+    const response = await cluster.request(clientId, { kind: 'list', clientId });
     if (this.#hasEnded) return;
-    if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, givenMax)) {
+    if (response.kind !== 'clients' || (response.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, givenMax)) {
       clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
       return;
     }
@@ -362,13 +362,13 @@ export class SessionEntry implements OfConnection, LastTopic {
     );
   }
 
-  async #confirm(asked: Promise<Answer>): Promise<void> {
-    const answer = await asked;
-    if (answer.kind !== 'done') return;
-    if (answer.code === codes.quota) {
+  async #confirm(request: Promise<SlotResponse>): Promise<void> {
+    const response = await request;
+    if (response.kind !== 'done') return;
+    if (response.code === codes.quota) {
       this.#client.close(codes.quota, 'the node of its session cannot store more');
-    } else if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
-    else if (answer.route !== undefined) await this.#deps.cluster.spread(answer.route);
+    } else if (response.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
+    else if (response.route !== undefined) await this.#deps.cluster.spread(response.route);
   }
 
   #createRemote(): RemoteSession {

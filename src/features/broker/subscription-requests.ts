@@ -21,21 +21,21 @@ interface OpenRequest {
 }
 
 /** Filters per chunk. A filter with 30 levels takes about 0.1 ms. */
-const pieceFiltersMax = 200;
-const pieceRefusalsMax = 10_000;
-const pieceLookupsMax = 5000;
+const chunkFiltersMax = 200;
+const chunkRefusalsMax = 10_000;
+const chunkLookupsMax = 5000;
 /**
  * Above this many unpublished `subscribed` events, a long request publishes some before its SUBACK, for filters that
  * already receive messages. This bounds the work at a disconnect, which publishes the rest in one step.
  */
 const unannouncedMax = 2000;
 
-const findPieceQueue = perClock((clock) => new SliceQueue(clock));
+const findChunkQueue = perClock((clock) => new SliceQueue(clock));
 
 /** Waits until the next chunk may run. All clients of a node share one chunk per turn of the event loop. */
-async function awaitPiece(clock: Clock): Promise<void> {
+async function awaitChunk(clock: Clock): Promise<void> {
   await sleep(clock, 1);
-  await findPieceQueue(clock).awaitTurn();
+  await findChunkQueue(clock).awaitTurn();
 }
 
 /** Maximum number of filters that are processed in one SUBSCRIBE, including duplicates. */
@@ -43,7 +43,7 @@ export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscripti
   return Math.max(subscriptionsMax, 1000);
 }
 
-function findRefusalText(code: number): string {
+function findRefusalReason(code: number): string {
   if (code === codes.quota) {
     return 'it is at subscriptionsMax or the quota filtersMax, or the heap of the node is short';
   }
@@ -67,92 +67,99 @@ export class SubscriptionRequests {
 
   subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
     const request: OpenRequest = { packet, granted: [], added: [] };
-    if (packet.filters.length > pieceFiltersMax) {
-      void this.#takeInPieces(request);
+    if (packet.filters.length > chunkFiltersMax) {
+      void this.#subscribeInChunks(request);
       return 'wait';
     }
-    const waits = this.#takePiece(request);
-    return waits === 'stop' ? waits : this.#finish(waits, () => this.#answer(request));
+    const waits = this.#subscribeChunk(request);
+    return waits === 'stop' ? waits : this.#finish(waits, () => this.#sendSuback(request));
   }
 
   /**
    * Processes a long SUBSCRIBE. It yields to other clients between chunks, and also before the first, because decoding
    * the packet took long too.
    */
-  async #takeInPieces(request: OpenRequest): Promise<void> {
+  async #subscribeInChunks(request: OpenRequest): Promise<void> {
     const { context, entry } = this.#deps;
     const { clock } = context;
     this.isWaiting = true;
     let waits: readonly Promise<unknown>[] | 'stop' = [];
     while (request.granted.length < request.packet.filters.length) {
       await Promise.all(waits);
-      await awaitPiece(clock);
-      if (entry.unannouncedCount > unannouncedMax) entry.announce(pieceFiltersMax);
-      waits = this.#deps.client.isOpen() ? this.#takePiece(request) : 'stop';
+      await awaitChunk(clock);
+      if (entry.unannouncedCount > unannouncedMax) entry.announce(chunkFiltersMax);
+      waits = this.#deps.client.isOpen() ? this.#subscribeChunk(request) : 'stop';
       if (waits === 'stop') return;
     }
     await Promise.all(waits);
-    if (this.#deps.client.isOpen()) this.#answer(request);
+    if (this.#deps.client.isOpen()) this.#sendSuback(request);
     while (entry.unannouncedCount > 0 && this.#deps.client.isOpen()) {
-      await awaitPiece(clock);
-      entry.announce(pieceFiltersMax);
+      await awaitChunk(clock);
+      entry.announce(chunkFiltersMax);
     }
     this.isWaiting = false;
     if (this.#deps.client.isOpen()) this.#deps.client.proceed();
   }
 
   /** Processes the next chunk of filters. Returns the promises that SUBACK must wait for. */
-  #takePiece({ packet: { filters, properties }, granted, added }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
+  #subscribeChunk({
+    packet: { filters, properties },
+    granted,
+    added,
+  }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
     const { entry, context, session, device, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
-    const end = from < filtersMax ? Math.min(from + pieceFiltersMax, filtersMax) : from + pieceRefusalsMax;
+    const end = from < filtersMax ? Math.min(from + chunkFiltersMax, filtersMax) : from + chunkRefusalsMax;
     // New filters of a persistent session, which its slot counts only later.
     let uncounted = 0;
-    for (const wanted of filters.slice(from, end)) {
+    for (const requested of filters.slice(from, end)) {
       const subscription =
         granted.length < filtersMax
-          ? this.#toSubscription(wanted, properties.subscriptionIds?.[0], uncounted)
+          ? this.#toSubscription(requested, properties.subscriptionIds?.[0], uncounted)
           : codes.quota;
       if (subscription === 'protocol-error') {
         return client.violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
       if (typeof subscription === 'number') {
-        context.reports.add('filtersRefused', session.clientId, findRefusalText(subscription), wanted.filter);
+        context.reports.add('filtersRefused', session.clientId, findRefusalReason(subscription), requested.filter);
         granted.push(subscription);
         // Remove a member that has lost its permission, or it would take messages from the rest of its group.
-        const isMember = session.subscriptions.get(wanted.filter)?.group !== undefined;
-        if (isMember && subscription === codes.notAuthorized) waits.push(...this.#endFilters([wanted.filter]));
+        const isMember = session.subscriptions.get(requested.filter)?.group !== undefined;
+        if (isMember && subscription === codes.notAuthorized) waits.push(...this.#removeFilters([requested.filter]));
         continue;
       }
       const isNew = !session.subscriptions.has(subscription.text);
       if (isNew && entry.isStored) uncounted += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
-      added.push({ subscription, wanted, isNew });
+      added.push({ subscription, wanted: requested, isNew });
       granted.push(subscription.qos);
       device?.onSubscribe(subscription.text, subscription.qos);
     }
     return waits;
   }
 
-  #answer({ packet: { packetId }, granted, added }: OpenRequest): void {
+  #sendSuback({ packet: { packetId }, granted, added }: OpenRequest): void {
     const { terms, entry, client } = this.#deps;
     client.send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
     for (const one of added) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
-    entry.announce(pieceFiltersMax);
+    entry.announce(chunkFiltersMax);
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
     const { terms, client } = this.#deps;
-    const isLong = filters.length > pieceFiltersMax;
-    const answers = isLong ? [] : this.#findEndCodes(filters);
-    const answer = (): void => client.send(writeUnsuback(terms.level, packetId, answers));
-    return this.#finish(isLong ? [this.#endInPieces(filters, answers)] : this.#endFilters(filters), answer);
+    const isLong = filters.length > chunkFiltersMax;
+    const reasonCodes = isLong ? [] : this.#findUnsubackCodes(filters);
+    const respond = (): void => client.send(writeUnsuback(terms.level, packetId, reasonCodes));
+    return this.#finish(
+      isLong ? [this.#unsubscribeInChunks(filters, reasonCodes)] : this.#removeFilters(filters),
+      respond,
+    );
   }
 
-  #findEndCodes(filters: readonly string[]): number[] {
+  #findUnsubackCodes(filters: readonly string[]): number[] {
     const { subscriptions } = this.#deps.session;
     return filters.map((text) => (subscriptions.has(text) ? 0 : codes.noSubscription));
   }
@@ -161,20 +168,22 @@ export class SubscriptionRequests {
    * Processes a long UNSUBSCRIBE in chunks. All reason codes are computed first, because a filter can occur twice. It
    * yields before that too, because decoding the packet took long.
    */
-  async #endInPieces(filters: readonly string[], answers: number[]): Promise<void> {
+  async #unsubscribeInChunks(filters: readonly string[], reasonCodes: number[]): Promise<void> {
     const { context, client } = this.#deps;
-    while (answers.length < filters.length && client.isOpen()) {
-      await awaitPiece(context.clock);
-      answers.push(...this.#findEndCodes(filters.slice(answers.length, answers.length + pieceLookupsMax)));
+    while (reasonCodes.length < filters.length && client.isOpen()) {
+      await awaitChunk(context.clock);
+      reasonCodes.push(
+        ...this.#findUnsubackCodes(filters.slice(reasonCodes.length, reasonCodes.length + chunkLookupsMax)),
+      );
     }
-    for (let start = 0; start < filters.length && client.isOpen(); start += pieceFiltersMax) {
-      await awaitPiece(context.clock);
-      if (client.isOpen()) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
+    for (let start = 0; start < filters.length && client.isOpen(); start += chunkFiltersMax) {
+      await awaitChunk(context.clock);
+      if (client.isOpen()) await Promise.all(this.#removeFilters(filters.slice(start, start + chunkFiltersMax)));
     }
   }
 
   /** Removes subscriptions. Returns the promises that the response must wait for. */
-  #endFilters(filters: readonly string[]): readonly Promise<unknown>[] {
+  #removeFilters(filters: readonly string[]): readonly Promise<unknown>[] {
     const { entry, device } = this.#deps;
     for (const text of filters) {
       this.#retained?.delete(text);
@@ -197,44 +206,46 @@ export class SubscriptionRequests {
    * Responds once `waits` have resolved. Reading pauses until then, so that the client's next message already matches
    * its new subscription.
    */
-  #finish(waits: readonly Promise<unknown>[], answer: () => void): 'more' | 'wait' {
-    if (waits.length === 0) answer();
-    else void this.#finishLater(waits, answer);
+  #finish(waits: readonly Promise<unknown>[], respond: () => void): 'more' | 'wait' {
+    if (waits.length === 0) respond();
+    else void this.#finishLater(waits, respond);
     return waits.length === 0 ? 'more' : 'wait';
   }
 
-  async #finishLater(waits: readonly Promise<unknown>[], answer: () => void): Promise<void> {
+  async #finishLater(waits: readonly Promise<unknown>[], respond: () => void): Promise<void> {
     this.isWaiting = true;
     await Promise.all(waits);
     this.isWaiting = false;
     if (!this.#deps.client.isOpen()) return;
-    answer();
+    respond();
     this.#deps.client.proceed();
   }
 
   /** Validates and authorizes a filter. Returns its subscription, or the reason code of a refusal. */
   #toSubscription(
-    wanted: SubscribeFilter,
+    requested: SubscribeFilter,
     id: number | undefined,
     uncounted: number,
   ): Subscription | number | 'protocol-error' {
     const { session, context, principal, mayRead } = this.#deps;
-    const parsed = parseFilter(wanted.filter);
+    const parsed = parseFilter(requested.filter);
     if (parsed === undefined) return codes.filterInvalid;
     const { filter, group } = parsed;
-    if (group !== undefined && wanted.noLocal) return 'protocol-error';
+    if (group !== undefined && requested.noLocal) return 'protocol-error';
     if (!context.gate.mayJoin(this.#deps.user, group) || !principal.allows('mqtt-subscribe', { filter, group })) {
       return codes.notAuthorized;
     }
-    const isKnown = session.subscriptions.has(wanted.filter);
+    const isKnown = session.subscriptions.has(requested.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
     // A bridge must not get its own messages back, which would loop, and it needs the retain flag to pass messages on
     // as retained.
     const { qos, noLocal, retainAsPublished } =
-      this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
+      this.#deps.terms.isBridge && group === undefined
+        ? { ...requested, noLocal: true, retainAsPublished: true }
+        : requested;
     const granted = lesserQos(qos, context.limits.qosMax);
-    return { text: wanted.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
+    return { text: requested.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
   }
 
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {

@@ -5,7 +5,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart, TenantSearch } from '../../host/tenant-part.js';
 import { reportUnowned, readStoredRecords } from '../../state/placement/api/role-remains.js';
 import type { Broker } from './broker.js';
-import { keyMarks } from './machine/slot/records.js';
+import { keyPrefixes } from './machine/slot/records.js';
 import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.js';
 import { brokerContract } from './operations.js';
 import { runningBrokersOf } from './running-brokers.js';
@@ -14,7 +14,7 @@ import { runningBrokersOf } from './running-brokers.js';
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     for (const broker of runningBrokersOf(host)) await searchSlots(host, broker, search);
-    if (host.rpc.instances(brokerContract).length === 0) await searchFolder(host, search);
+    if (host.rpc.instances(brokerContract).length === 0) await searchDirectory(host, search);
   };
 }
 
@@ -24,7 +24,7 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
   for (const index of Array.from(slots.role.owned())) {
     await visit(slots.role.records(index), ([key, value]) => {
       const name = key.slice(1);
-      if (key.startsWith(keyMarks.client)) {
+      if (key.startsWith(keyPrefixes.client)) {
         search.own('MQTT sessions', findTenant(name), () =>
           slots.change(index, ({ clients }) => {
             const client = clients.all.get(name);
@@ -39,7 +39,7 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
           () => slots.change(index, ({ delayed }) => delayed.delete(key)),
           value.length,
         );
-      } else if (key.startsWith(keyMarks.retained)) {
+      } else if (key.startsWith(keyPrefixes.retained)) {
         search.own(
           'retained messages',
           findMqttTenant(name),
@@ -55,13 +55,13 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
  * Searches the records on disk when no broker runs. The next broker would load them, and only a broker can change them
  * on all their replicas.
  */
-function searchFolder(host: FeatureHost, search: TenantSearch): Promise<void> {
+function searchDirectory(host: FeatureHost, search: TenantSearch): Promise<void> {
   return shareTurns(host.parts.clock)(readStoredRecords(host, 'mqtt'), ([key, value]) => {
-    if (key.startsWith(keyMarks.client)) {
+    if (key.startsWith(keyPrefixes.client)) {
       search.shared('MQTT sessions', findTenant(key.slice(1)), needBroker);
     } else if (key.startsWith(delayedKeyPrefix)) {
       search.shared('delayed messages', findMqttTenant(findDelayedTopic(value) ?? ''), needBroker);
-    } else if (key.startsWith(keyMarks.retained)) {
+    } else if (key.startsWith(keyPrefixes.retained)) {
       search.shared('retained messages', findMqttTenant(key.slice(1)), needBroker);
     }
   });

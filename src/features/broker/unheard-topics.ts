@@ -13,7 +13,7 @@ export interface LastTopic {
   isUnheard: boolean;
 }
 
-export interface UnheardTopicsDeps {
+export interface NoSubscriberCheckDeps {
   readonly clock: Clock;
   readonly audience: BusAudience;
   readonly durablePublisher: DurablePublisher | undefined;
@@ -25,10 +25,10 @@ export interface UnheardTopicsDeps {
  * Detects messages that have no receiver, so that they can skip routing. That is common for device reports, whose
  * consumers subscribe to the decoded event instead.
  */
-export class UnheardTopics {
-  readonly #deps: UnheardTopicsDeps;
+export class NoSubscriberCheck {
+  readonly #deps: NoSubscriberCheckDeps;
 
-  constructor(deps: UnheardTopicsDeps) {
+  constructor(deps: NoSubscriberCheckDeps) {
     this.#deps = deps;
   }
 
@@ -45,9 +45,9 @@ export class UnheardTopics {
       return false;
     }
     const { clock, audience, durablePublisher, busRoutes, cluster } = this.#deps;
-    const ofSinks = durablePublisher === undefined ? 0 : durablePublisher.revision;
-    if (ofSinks === undefined) return false;
-    const revision = audience.revision + busRoutes.revision + ofSinks;
+    const sinksRevision = durablePublisher === undefined ? 0 : durablePublisher.revision;
+    if (sinksRevision === undefined) return false;
+    const revision = audience.revision + busRoutes.revision + sinksRevision;
     if (revision !== last.lastRevision) {
       last.isUnheard = busRoutes.hasNoSubscribers(topic);
       last.lastRevision = revision;

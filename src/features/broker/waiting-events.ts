@@ -129,12 +129,16 @@ export class WaitingEvents {
     this.#bytes[kind] += bytes;
     this.#messagesLeft += 1;
     waiting.taken = new Promise((resolve, reject) => {
-      this.#works.add(this.#give(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
+      this.#works.add(this.#convert(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
     });
     return waiting.taken;
   }
 
-  *#give(waiting: Waiting, resolve: (refusal?: ClusterError) => void, reject: (error: unknown) => void): Sliced<void> {
+  *#convert(
+    waiting: Waiting,
+    resolve: (refusal?: ClusterError) => void,
+    reject: (error: unknown) => void,
+  ): Sliced<void> {
     const { event } = waiting;
     try {
       const payload = yield* this.#untilStop(event, this.#findPayload(waiting));
@@ -166,7 +170,7 @@ export class WaitingEvents {
     this.#messagesLeft -= 1;
     if (payload !== undefined && this.#messagesLeft > 0) return payload;
     yield;
-    const found = payload ?? (yield* this.#write(event));
+    const found = payload ?? (yield* this.#serialize(event));
     this.#messagesLeft = messagesPerSlice;
     return found;
   }
@@ -175,7 +179,7 @@ export class WaitingEvents {
    * Serializes a large value. It runs between two yields, because the size check reads the whole value and the next
    * step copies the payload.
    */
-  *#write(event: BusEvent): Sliced<Uint8Array | ClusterError> {
+  *#serialize(event: BusEvent): Sliced<Uint8Array | ClusterError> {
     if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
     const payload = yield* stringifyInSlices(event.value);
     yield;

@@ -293,7 +293,7 @@ export type DeviceCommandOutcome =
     };
 
 /** The valid values of a report, which become the device's latest values. */
-export interface KeptReport {
+export interface ValidatedReport {
   readonly properties: Readonly<Record<string, unknown>>;
   /** The time that readers see. */
   readonly timeMs: number;
@@ -409,12 +409,12 @@ export interface AttachedDevice {
   /** Assigns the order of a report or event that arrives now. `ownMs` is the device's own timestamp. */
   nextOrder(ownMs: number | undefined): ReportOrder;
   /** Stores the properties of a report as the latest values. */
-  keep(report: KeptReport): void;
+  keep(report: ValidatedReport): void;
   /**
    * Like `keep`, for a report that may still be refused. Its values are visible meanwhile. The returned function MUST
    * be called with the outcome.
    */
-  offer(report: KeptReport): (isAccepted: boolean) => void;
+  offer(report: ValidatedReport): (isAccepted: boolean) => void;
   /**
    * Resolves with true once the latest values would survive a failure of this node. Returns `undefined` without
    * replication. With `lingers`, they may wait for a larger batch.

@@ -35,20 +35,20 @@ export function productsInScope<Model extends { readonly name: string }>(
 /** Parses labels given as `name=value`, and adds the caller's scope. */
 export function toFilter<Input extends { readonly label?: readonly string[] }>(
   { label, ...rest }: Input,
-  asker: Requester,
+  caller: Requester,
 ): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
   const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
   if (given?.some(({ length }) => length < 2) === true) {
     throw new ClusterError('invalid-options', 'give a label as name=value');
   }
-  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, asker);
+  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, caller);
 }
 
 /**
  * Sends a command on behalf of the caller. The call's timeout exceeds the device's, because the device's timeout error
  * is more informative.
  */
-export function askForCommand<W extends Wire>(
+export function sendCommandAsCaller<W extends Wire>(
   { node, caller }: OperationRequest,
   wire: W,
   input: WireInput<W>,
@@ -60,7 +60,7 @@ export function askForCommand<W extends Wire>(
 /** Follows a stream method, and fails when the caller loses the permission or its scope changes. */
 export function followInScope<W extends Wire>(
   { node, clock, caller }: OperationRequest,
-  right: 'view' | 'manage',
+  permission: 'view' | 'manage',
   wire: W,
   input: WireInput<W>,
 ): Live<WireOutput<W>> {
@@ -68,7 +68,7 @@ export function followInScope<W extends Wire>(
   const scope = String(caller.deviceScope);
   return liveItems(clock, async function* readItems(cancel) {
     for await (const item of follow(node.rpc, wire, input, { cancel, headers: { 'scalebus-user': caller.name } })) {
-      caller.require(right, 'devices');
+      caller.require(permission, 'devices');
       if (String(caller.deviceScope) !== scope) {
         throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
       }

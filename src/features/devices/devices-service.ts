@@ -11,7 +11,7 @@ import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
 import type { NodeDevices } from './directory/node-devices.js';
 import type { NodeListeners } from './fleet-operations.js';
-import type { AboutDevice, devicesContract } from './operations.js';
+import type { DeviceInput, devicesContract } from './operations.js';
 
 /** Serves `node.devices` over RPC. A call with a scope reaches only the devices in it. */
 export function devicesHandlers(
@@ -20,7 +20,7 @@ export function devicesHandlers(
   remove: Devices['remove'],
   listeners: () => NodeListeners,
 ): ServiceHandlers<typeof devicesContract.methods> {
-  const allowed = async ({ device, scope }: AboutDevice): Promise<string> => {
+  const allowed = async ({ device, scope }: DeviceInput): Promise<string> => {
     checkFilter({ scope });
     if (scope === undefined || matches({ scope }, await devices.get(device))) return device;
     throw new ClusterError('unauthorized', `the account may not use device ${device}: add it to devices in its role`);
@@ -50,10 +50,10 @@ export function devicesHandlers(
     log: async (input) => devices.log(await allowed(input)),
     history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
     command: async ({ device, scope, name, input, ...options }, call) =>
-      devices.command(await allowed({ device, scope }), name, input, sign(options, call)),
+      devices.command(await allowed({ device, scope }), name, input, withCaller(options, call)),
     commandAll: ({ filter, scope, name, input, ...options }, call) => {
       checkFilter(filter);
-      return devices.commandAll({ ...filter, scope }, name, input, sign(options, call));
+      return devices.commandAll({ ...filter, scope }, name, input, withCaller(options, call));
     },
     result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
     cancel: async (input) => devices.cancel(await allowed(input), input.id),
@@ -80,6 +80,6 @@ function covers(scope: readonly string[] | undefined, target: string): boolean {
  * Adds the calling account and the signal to the options of a command. The account travels in a header, because an
  * earlier release refuses an input with an unknown field.
  */
-function sign(options: SignedOptions, { signal, headers }: CallContext): SignedOptions {
+function withCaller(options: SignedOptions, { signal, headers }: CallContext): SignedOptions {
   return { ...options, signal, [commandedBy]: headers[userHeader] };
 }

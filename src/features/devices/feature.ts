@@ -8,7 +8,7 @@ import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { sinks } from '../../state/sinks/feature.js';
 import type { Devices } from './api.js';
-import { devicesOf, devicesRef, loadDevices, secretPutsOf, wantedCode } from './api/directory.js';
+import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.js';
 import { deviceServices } from './api/device-services.js';
 import { toName } from './directory/device-name.js';
 import { convertIdleRecords, serveIsolatedRecords } from './directory/idle-records.js';
@@ -26,7 +26,7 @@ export const devices = defineFeature({
   extensions: [
     extend(tenantParts, () => import('./tenant-part.js')),
     extend(tenantQuotas, () => import('./tenant-quota.js')),
-    extend(wantedCode, () => import('./wanted/node-wanted.js')),
+    extend(desiredStateExtension, () => import('./wanted/node-wanted.js')),
     extend(deviceServices, () => import('./wanted/wanted-answers.js')),
   ],
   api: (host) => createApi(host),
@@ -49,9 +49,9 @@ function createApi(host: FeatureHost): Devices {
     },
     remove: (device, options) => removeDevice(host, device, options),
     authenticate: async (attempt) => (await load()).authenticate(attempt),
-    watch: (options) => iterateLater(async () => (await load()).watch(options)),
-    export: (filter) => iterateLater(async () => (await load()).export(filter)),
-    commandAll: (...given) => iterateLater(async () => (await load()).commandAll(...given)),
+    watch: (options) => iterateLazily(async () => (await load()).watch(options)),
+    export: (filter) => iterateLazily(async () => (await load()).export(filter)),
+    commandAll: (...args) => iterateLazily(async () => (await load()).commandAll(...args)),
   };
 }
 
@@ -70,7 +70,7 @@ async function whileCounted<T>(counts: Map<string, number>, name: string, work: 
  * Returns an iterable that calls `open` on the first `next`. It is not an async generator, which could not be ended
  * while it waits for an item.
  */
-function iterateLater<T>(open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
+function iterateLazily<T>(open: () => Promise<AsyncIterable<T>>): AsyncIterable<T> {
   return closeOnUnsubscribe<AsyncIterable<T>>({
     [Symbol.asyncIterator]: () => {
       let opening: Promise<AsyncIterator<T>> | undefined;

@@ -58,12 +58,12 @@ export interface FleetListeners {
   readonly userPrefix: string;
 }
 
-const [usualRows, rowsMax] = [50, 100];
+const [defaultRows, rowsMax] = [50, 100];
 const readsPerTurn = 10;
 const valuesMax = 16;
 const valueLengthMax = 200;
 /** Timeout of each read. It is short, so that a failed node does not hold up the values from other nodes. */
-const readMs = 3000;
+const readTimeoutMs = 3000;
 
 const listeners = defineWire(service, 'listeners', call<void, NodeListeners>(idempotent));
 
@@ -80,19 +80,19 @@ export function createFleetOperations({ list, read }: TableWires) {
         search: optional('a part of the name or of the display name'),
         property: optional(`properties that come first among the ${valuesMax} values of a device`, names),
         after: page.after,
-        limit: optional(`maximum number of rows, up to ${rowsMax}; ${usualRows} by default`, nonNegativeInteger),
+        limit: optional(`maximum number of rows, up to ${rowsMax}; ${defaultRows} by default`, nonNegativeInteger),
       }),
       tenants: 'by-view',
       http: 'GET /api/devices/table',
       hasStrictQuery: true,
       answer: async (
-        { property, limit = usualRows, ...query },
+        { property, limit = defaultRows, ...query },
         { invoke, caller, clock },
       ): Promise<DeviceTablePage> => {
         const { devices, next } = await invoke(list, toFilter({ ...query, limit: Math.min(limit, rowsMax) }, caller));
         const rows: Promise<DeviceTableRow>[] = [];
         for (const { settings: _settings, ...info } of devices) {
-          const row = invoke(read, inScope({ device: info.device }, caller), { timeoutMs: readMs }).then(
+          const row = invoke(read, inScope({ device: info.device }, caller), { timeoutMs: readTimeoutMs }).then(
             (values): DeviceTableRow => ({ ...info, ...pickValues(values, property) }),
             (error: unknown): DeviceTableRow => ({ ...info, values: {}, fault: withoutCode(errorText(error)) }),
           );
@@ -108,7 +108,7 @@ export function createFleetOperations({ list, read }: TableWires) {
       tenants: { input: unchanged, output: (own) => ({ listeners: own.listeners }) },
       http: 'GET /api/devices/listeners',
       answer: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
-        const { answers } = await callEachNode(rpc, listeners, undefined, { ...options(), timeoutMs: readMs });
+        const { answers } = await callEachNode(rpc, listeners, undefined, { ...options(), timeoutMs: readTimeoutMs });
         return {
           listeners: answers.flatMap(({ node, answer: { listeners: own, ...rest } }) =>
             own.map((one) => ({ ...one, ...rest, node })),

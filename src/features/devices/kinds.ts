@@ -22,7 +22,7 @@ export const documentKinds: Readonly<Record<string, DocumentKind>> = {
   product: { fields: group(ownFields), check: (document) => void finishNow(readProductDocument(document)) },
   listener: {
     fields: listenerResource,
-    check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerAlone(document),
+    check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerOffline(document),
   },
 };
 

@@ -7,21 +7,21 @@ import { byTag, findCapable } from '../../host/capabilities.js';
 export const historyTag = 'removes-history';
 
 /** The tag of a service whose node supports desired state. */
-export const wantedTag = 'wanted-state';
+export const desiredStateTag = 'wanted-state';
 
 /** The `findAble` of methods that take a filter. A filter by desired state needs a node that supports it. */
 export async function findForFilter(
   input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[] | undefined> {
-  return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
+  return readField(input, 'wanted') === undefined ? undefined : findWithDesiredState(await instances());
 }
 
 /** The nodes that support desired state, or `undefined` if all do. Throws `incompatible` if none does. */
-export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
-  const able = findCapable(instances, byTag(wantedTag));
-  if (able.length === instances.length) return undefined;
-  if (able.length > 0) return able;
+export function findWithDesiredState(instances: readonly ServiceInstance[]): readonly string[] | undefined {
+  const capable = findCapable(instances, byTag(desiredStateTag));
+  if (capable.length === instances.length) return undefined;
+  if (capable.length > 0) return capable;
   throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');
 }
 
@@ -34,7 +34,7 @@ export async function findHistoryRemovers(
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[] | undefined> {
   if (readField(input, 'history') !== true) return undefined;
-  const able = findCapable(await instances(), byTag(historyTag));
-  if (able.length > 0) return able;
+  const capable = findCapable(await instances(), byTag(historyTag));
+  if (capable.length > 0) return capable;
   throw new ClusterError('incompatible', 'no node that keeps devices can delete a history: upgrade the nodes first');
 }

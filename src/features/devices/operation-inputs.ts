@@ -20,7 +20,7 @@ export const count = {
 };
 
 /** The flag that chooses devices by their desired state. */
-export const wanted = flag(
+export const desiredStateFlag = flag(
   '--wanted <STATE>',
   'only devices in this sync state',
   choice(['in-sync', 'pending', 'refused']),
@@ -50,7 +50,7 @@ export const filter = {
   product,
   parent: optional('only devices behind this one'),
   label: optional('each as name=value', names),
-  wanted,
+  wanted: desiredStateFlag,
 };
 
 /** The inputs of a command. */

@@ -33,7 +33,7 @@ import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { createTransferOperations } from './commands/transfer-operations.js';
 import {
-  askForCommand,
+  sendCommandAsCaller,
   callInScope,
   followInScope,
   inScope,
@@ -52,9 +52,9 @@ import {
   product,
   service,
   stateFlag,
-  wanted,
+  desiredStateFlag,
 } from './operation-inputs.js';
-import { wantedOperations } from './wanted/wanted-operations.js';
+import { desiredOperations } from './wanted/wanted-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
 import { escapeControls } from '../../base/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
@@ -73,7 +73,7 @@ import {
 } from './tenant-calls.js';
 
 /** The input of a call about one device. */
-export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & More>;
+export type DeviceInput<More = unknown> = Scoped<{ readonly device: string } & More>;
 
 type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; readonly input?: unknown };
 
@@ -82,34 +82,34 @@ const list = {
   findAble: findForFilter,
 };
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
-const get = defineWire(service, 'get', call<AboutDevice, DeviceInfo>(idempotent));
+const get = defineWire(service, 'get', call<DeviceInput, DeviceInfo>(idempotent));
 /** Reads the latest values. With `withOrders`, the result is `OrderedValues`. */
 const read = defineWire(
   service,
   'read',
-  call<AboutDevice<{ readonly withOrders?: boolean }>, DeviceValues>(idempotent),
+  call<DeviceInput<{ readonly withOrders?: boolean }>, DeviceValues>(idempotent),
 );
-const log = defineWire(service, 'log', call<AboutDevice, readonly DeviceLogEntry[]>(idempotent));
+const log = defineWire(service, 'log', call<DeviceInput, readonly DeviceLogEntry[]>(idempotent));
 const history = defineWire(
   service,
   'history',
-  call<AboutDevice<DeviceHistoryOptions>, readonly DevicePoint[]>(idempotent),
+  call<DeviceInput<DeviceHistoryOptions>, readonly DevicePoint[]>(idempotent),
 );
-const command = defineWire(service, 'command', call<AboutDevice<Command>, DeviceCommandResult>());
+const command = defineWire(service, 'command', call<DeviceInput<Command>, DeviceCommandResult>());
 const commandAll = defineWire(
   service,
   'commandAll',
   stream<Scoped<Command & { filter: DeviceFilter }>, DeviceCommandOutcome & { readonly device: string }>(),
 );
-const cancel = defineWire(service, 'cancel', call<AboutDevice<{ id: string }>, boolean>(idempotent));
+const cancel = defineWire(service, 'cancel', call<DeviceInput<{ id: string }>, boolean>(idempotent));
 const put = defineWire(
   service,
   'put',
-  call<AboutDevice<{ entry?: DeviceEntry }>, 'added' | 'changed' | 'unchanged'>(idempotent),
+  call<DeviceInput<{ entry?: DeviceEntry }>, 'added' | 'changed' | 'unchanged'>(idempotent),
 );
 
 const remove = {
-  ...defineWire(service, 'remove', call<AboutDevice<{ history?: boolean }>, boolean>()),
+  ...defineWire(service, 'remove', call<DeviceInput<{ history?: boolean }>, boolean>()),
   findAble: findHistoryRemovers,
 };
 
@@ -174,7 +174,7 @@ export const operations = [
     flags: fields({
       product,
       labels,
-      wanted,
+      wanted: desiredStateFlag,
       state: stateFlag,
       search: flag('--search <TEXT>', 'only devices with this text in their name or display name'),
     }),
@@ -291,7 +291,7 @@ export const operations = [
     http: 'POST /api/devices/command',
     audit: ['device', 'name'],
     recorded: { isFrequent: true },
-    answer: (input, request) => askForCommand(request, command, inScope(input, request.caller)),
+    answer: (input, request) => sendCommandAsCaller(request, command, inScope(input, request.caller)),
     commands: ['device command'],
   }),
   defineOperation({
@@ -346,7 +346,7 @@ export const operations = [
   defineOperation({
     summary: 'wait for the result of a queued command',
     right: 'members',
-    wire: defineWire(service, 'result', call<AboutDevice<{ id: string }>, DeviceCommandResult>(idempotent)),
+    wire: defineWire(service, 'result', call<DeviceInput<{ id: string }>, DeviceCommandResult>(idempotent)),
   }),
   defineOperation({
     ...changeOne,
@@ -421,7 +421,7 @@ export const operations = [
   defineOperation({
     ...changeOne,
     summary: 'disconnect a device',
-    wire: defineWire(service, 'kick', call<AboutDevice, boolean>()),
+    wire: defineWire(service, 'kick', call<DeviceInput, boolean>()),
     http: 'POST /api/devices/kick',
     cli: {
       usage: 'device kick <device>',
@@ -441,7 +441,7 @@ export const operations = [
     http: 'POST /api/devices/remove',
     cli: { usage: 'device rm <device>', show: printRemoval },
   }),
-  ...wantedOperations,
+  ...desiredOperations,
   ...protocolOperations,
   ...secretOperations,
   defineOperation({

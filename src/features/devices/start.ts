@@ -22,7 +22,13 @@ import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf, wantedCode } from './api/directory.js';
+import {
+  bridgeHistory,
+  deviceRevocationsOf,
+  type RunningDevices,
+  secretPutsOf,
+  desiredStateExtension,
+} from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { messageHoldOf } from './api/message-hold.js';
 import { productsOf } from './api/node-products.js';
@@ -33,17 +39,17 @@ import { findAddress } from '../../base/address.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { deviceListenersOf } from './api/device-listeners.js';
 import type { NodeListeners } from './fleet-operations.js';
-import { wishRole } from './wanted/wanted-gate.js';
+import { desiredRole } from './wanted/wanted-gate.js';
 import { deviceMetrics } from './device-metrics.js';
 import { uptimeOf } from './api/uptime.js';
-import { historyTag, wantedTag } from './legacy-routing.js';
+import { historyTag, desiredStateTag } from './legacy-routing.js';
 
 /** Starts the device directory on a node, so that it can own device records and access all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
   const { parts, bus } = node;
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
   const placement = await placementOf(node);
-  const [ofBridge] = await node.loadExtensions(bridgeHistory);
+  const [bridgeHistoryOf] = await node.loadExtensions(bridgeHistory);
   checkUsable(node);
   const events: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
@@ -78,8 +84,9 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
     wire,
     holders: new Holders(node),
-    history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
-    loadDesiredState: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
+    history: historySourcesOf(node, must(bridgeHistoryOf, 'bridges that read history')),
+    loadDesiredState: async () =>
+      must((await node.loadExtensions(desiredStateExtension))[0], 'the code of desired state'),
   });
   const learnVersions = createVersionLearner(node, devices);
   const following = node.members$.subscribe(() => {
@@ -96,11 +103,11 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
   const ended = followEndedLogins(node, devices);
-  const unwatch = watchWanted(node, devices);
+  const unwatch = watchDesiredState(node, devices);
   serveHolder(node, devices, ended);
   serveDevices(node, devices);
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
-  const metrics = showDevices(node, devices, events);
+  const metrics = registerMetrics(node, devices, events);
   const stop = async (): Promise<void> => {
     await devices.stop();
     following.unsubscribe();
@@ -132,16 +139,16 @@ async function openDurable(
  */
 function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
   const holders = new Holders(node);
-  let asked = new Set<string>();
+  let queried = new Set<string>();
   return () => {
-    const before = asked;
-    asked = new Set(holders.listVersioned().filter((name) => name !== node.name));
-    for (const name of asked) {
+    const before = queried;
+    queried = new Set(holders.listVersioned().filter((name) => name !== node.name));
+    for (const name of queried) {
       if (before.has(name)) continue;
       holders.lastVersion(name).then(
         (version) => held.versions.see(version),
         (error: unknown) => {
-          asked.delete(name);
+          queried.delete(name);
           node.parts.logger.debug('a node has not told its last version of devices', { node: name, error });
         },
       );
@@ -158,27 +165,27 @@ function serveDevices(node: FeatureHost, devices: NodeDevices): void {
     (device, options) => removeDevice(node, device, options),
     listeners,
   );
-  node.rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [wantedTag]: '' } });
+  node.rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [desiredStateTag]: '' } });
 }
 
-function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge']): HistorySources {
+function historySourcesOf(node: FeatureHost, bridgeHistoryOf: HistorySources['ofBridge']): HistorySources {
   return {
     streams: node.api(streams),
-    ofBridge,
+    ofBridge: bridgeHistoryOf,
     loadRecorded: () => loadRecorded(node),
     prefixOf: (edge) => node.parts.access.prefixOf?.(edge),
   };
 }
 
 /** Loads the desired-state code if this node has stored desired state, or as soon as another node has it. */
-function watchWanted(node: FeatureHost, { desiredGate }: NodeDevices): Unlisten {
+function watchDesiredState(node: FeatureHost, { desiredGate }: NodeDevices): Unlisten {
   // The promise can be ignored, because the gate reports failures itself.
   const open = (): void => void desiredGate.open();
-  if (node.storage !== undefined && hasStoredRole(node.storage.state, wishRole)) open();
-  return watchRole(node.clusterParts.placementTable, wishRole, open);
+  if (node.storage !== undefined && hasStoredRole(node.storage.state, desiredRole)) open();
+  return watchRole(node.clusterParts.placementTable, desiredRole, open);
 }
 
-function showDevices({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
+function registerMetrics({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
   return new CounterMetrics(parts, () => [
     deviceMetrics.events.reading(events),
     deviceMetrics.unsent.reading(devices.host.held.outbox.size),

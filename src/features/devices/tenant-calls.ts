@@ -5,10 +5,10 @@ import type { DeviceEntry, DeviceLogEntry, DevicePage, DeviceQuery, DeviceStatus
 import type { ProductModel } from './api/product.js';
 import type { Scoped } from './caller-scope.js';
 
-type AboutDevice = Scoped<{ readonly device: string }>;
+type DeviceInput = Scoped<{ readonly device: string }>;
 
 /** Translates a tenant's input for a method about one device to cluster-wide names. */
-export function toClusterDevice<Input extends AboutDevice>(input: Input, tenant: string): Input {
+export function toClusterDevice<Input extends DeviceInput>(input: Input, tenant: string): Input {
   return { ...input, device: readName(tenant, input.device), scope: toClusterScope(input, tenant) };
 }
 
@@ -29,7 +29,7 @@ export function toClusterCommand<Input extends Scoped<{ readonly filter: DeviceQ
 }
 
 /** Translates a tenant's input for `history`. */
-export function toClusterHistory<Input extends AboutDevice & { readonly stream?: string }>(
+export function toClusterHistory<Input extends DeviceInput & { readonly stream?: string }>(
   input: Input,
   tenant: string,
 ): Input {
@@ -38,7 +38,7 @@ export function toClusterHistory<Input extends AboutDevice & { readonly stream?:
 }
 
 /** Translates a tenant's input for `put`. */
-export function toClusterEntry<Input extends AboutDevice & { readonly entry?: DeviceEntry }>(
+export function toClusterEntry<Input extends DeviceInput & { readonly entry?: DeviceEntry }>(
   input: Input,
   tenant: string,
 ): Input {
@@ -54,11 +54,11 @@ export function toClusterEntry<Input extends AboutDevice & { readonly entry?: De
 export function findOwnRow<Row extends Pick<DeviceStatus, 'device'>>(row: Row, tenant: string): Row | undefined {
   const device = findOwnName(tenant, row.device);
   if (device === undefined) return undefined;
-  const texts = ['parent', 'via', 'message'].flatMap((field) => {
+  const translated = ['parent', 'via', 'message'].flatMap((field) => {
     const text = readField(row, field);
     return typeof text === 'string' ? [[field, stripTenantPrefixes(tenant, text)]] : [];
   });
-  return { ...row, ...Object.fromEntries(texts), device };
+  return { ...row, ...Object.fromEntries(translated), device };
 }
 
 /** Translates a page of `list` to the tenant's own names. */

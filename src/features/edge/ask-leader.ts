@@ -6,22 +6,28 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
  * Time for which a request is retried. It is longer than a leader failover after a stop or crash, and shorter than the
  * deadline of a call.
  */
-const takeOverMs = 3000;
-const askAgainMs = 50;
+const failoverMs = 3000;
+const retryIntervalMs = 50;
 
 /**
  * Forwards an idempotent request of an edge to the leader of a stream. It retries through a failover, a lost link or an
  * overload, because an error closes the edge's channel: the edge would back off, request its position and resend its
  * records.
  */
-export function askLeader<T>(
+export function callLeader<T>(
   streams: NodeStreams,
   stream: string,
-  ask: (leader: ReturnType<NodeStreams['hostOf']>) => Promise<T>,
+  request: (leader: ReturnType<NodeStreams['hostOf']>) => Promise<T>,
 ): Promise<T> {
   const { clock } = streams.parts;
-  const plan = { budget: 'edges', pause: askAgainMs, untilMs: clock.now() + takeOverMs, isIdempotent: true, classify };
-  return retry(clock, plan, () => ask(streams.hostOf(stream)));
+  const plan = {
+    budget: 'edges',
+    pause: retryIntervalMs,
+    untilMs: clock.now() + failoverMs,
+    isIdempotent: true,
+    classify,
+  };
+  return retry(clock, plan, () => request(streams.hostOf(stream)));
 }
 
 function classify(error: unknown): FailureClass {

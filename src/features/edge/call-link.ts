@@ -50,7 +50,7 @@ export class CallLink {
       quotas: parts.quotas,
       isForEdge: principal !== undefined,
       edge: principal?.name,
-      isAllowed: (service) => this.#crosses('call', service),
+      isAllowed: (service) => this.#mayCross('call', service),
     });
     this.#unlisten = rpc.listen(() => this.#offer());
     this.#offer();
@@ -88,8 +88,8 @@ export class CallLink {
     this.#served.stop();
   }
 
-  #crosses(right: 'call' | 'serve', service: string): boolean {
-    return this.#parts.principal?.allows(right, service) ?? !isSystemService(service);
+  #mayCross(permission: 'call' | 'serve', service: string): boolean {
+    return this.#parts.principal?.allows(permission, service) ?? !isSystemService(service);
   }
 
   /**
@@ -100,9 +100,9 @@ export class CallLink {
     const services = new Map<string, ServiceDescription>();
     for (const instance of this.#parts.rpc.instances()) {
       const { service } = instance;
-      if (!isEdgeInstance(instance) && this.#crosses('call', service.name)) services.set(service.name, service);
+      if (!isEdgeInstance(instance) && this.#mayCross('call', service.name)) services.set(service.name, service);
     }
-    const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
+    const list = [...services.values()].toSorted((left, permission) => (left.name < permission.name ? -1 : 1));
     const text = JSON.stringify(list);
     if (text === this.#offered) return;
     this.#offered = text;
@@ -111,13 +111,13 @@ export class CallLink {
 
   #update(services: readonly ServiceDescription[]): void {
     const { register } = this.#parts;
-    const wanted = new Map(services.filter(({ name }) => this.#crosses('serve', name)).map((one) => [one.name, one]));
+    const allowed = new Map(services.filter(({ name }) => this.#mayCross('serve', name)).map((one) => [one.name, one]));
     for (const [name, { text, unregister }] of this.#registered) {
-      if (text === JSON.stringify(wanted.get(name))) continue;
+      if (text === JSON.stringify(allowed.get(name))) continue;
       unregister();
       this.#registered.delete(name);
     }
-    for (const [name, service] of wanted) {
+    for (const [name, service] of allowed) {
       if (this.#registered.has(name)) continue;
       this.#registered.set(name, { text: JSON.stringify(service), unregister: register(service, this.#made) });
     }

@@ -69,13 +69,13 @@ export class Collections {
    * immediately.
    */
   #update(): void {
-    const wanted = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
+    const desired = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
     for (const [key, follower] of this.#followers) {
-      if (wanted.has(key)) continue;
+      if (desired.has(key)) continue;
       follower.stop();
       this.#followers.delete(key);
     }
-    for (const [key, collection] of wanted) {
+    for (const [key, collection] of desired) {
       const follower = this.#followers.get(key) ?? this.#create(collection);
       this.#followers.set(key, follower);
       follower.wake();

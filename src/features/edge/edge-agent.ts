@@ -3,7 +3,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 import type { OwnStreams, StoredPlan } from './edge-streams.js';
-import type { HubConnection, OfferedStream, WantedStream } from './hub-connection.js';
+import type { HubConnection, OfferedStream, CollectedStream } from './hub-connection.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
@@ -36,16 +36,16 @@ const roundMs = 15_000;
  */
 const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: redial.backoffMaxMs };
 /** A connection that has worked for this long resets the backoff. */
-const steadyMs = 5000;
+const stableConnectionMs = 5000;
 /** Interval at which positions are persisted. A lost position only costs one request to the hub. */
-const saveMs = 5000;
+const saveIntervalMs = 5000;
 /**
  * Time for which the hub's plan must stay unchanged on one connection before retention may delete what the hub does not
  * collect. A hub that has just started, or has lost its disk, may define its streams late.
  */
-const decideMs = 120_000;
+const planStableMs = 120_000;
 /** Interval at which metrics are updated. */
-const showMs = 1000;
+const metricsIntervalMs = 1000;
 
 /**
  * Keeps this edge node connected to its hub, and sends the streams that the hub collects.
@@ -58,7 +58,7 @@ const showMs = 1000;
  * - There is at most one connection at a time.
  * - Records that the hub may still need are held against retention, also while the hub is unreachable. The plan and its
  *   positions are persisted, so this holds across restarts.
- * - A stream that the hub does not collect is released only after the plan has been stable for `decideMs`.
+ * - A stream that the hub does not collect is released only after the plan has been stable for `planStableMs`.
  */
 export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
@@ -67,13 +67,13 @@ export class EdgeAgent {
   #hub: HubConnection | undefined;
   /** Streams last offered on the current connection. */
   #offered: readonly OfferedStream[] | undefined;
-  /** Offered streams for which the hub's plan is final (see `decideMs`). */
-  #answered: readonly OfferedStream[] = [];
+  /** Offered streams for which the hub's plan is final (see `planStableMs`). */
+  #decided: readonly OfferedStream[] = [];
   /** Aborted when the streams of this edge change, which starts a new plan. */
   #planning: AbortController | undefined;
   /** Number of dial attempts scheduled since the hub last responded. */
   #tries = 0;
-  /** Number of working connections lost since one last reached `steadyMs`. */
+  /** Number of working connections lost since one last reached `stableConnectionMs`. */
   #losses = 0;
   /** Time of the hub's first response on this connection. */
   #workingSinceMs: number | undefined;
@@ -82,19 +82,19 @@ export class EdgeAgent {
   #isSaveFailing = false;
   #cancelDial: CancelTimer = () => undefined;
   #cancelSave: CancelTimer = () => undefined;
-  #cancelShow: CancelTimer = () => undefined;
+  #cancelMetrics: CancelTimer = () => undefined;
   #cancelDecision: CancelTimer = () => undefined;
   readonly #metrics: EdgeMetrics;
   readonly #stoppage: Stoppage;
   /** Wall-clock time since which the hub has been unreachable, or `undefined` while it responds. */
-  #awaySinceMs: number | undefined;
+  #unreachableSinceMs: number | undefined;
   #unlisten: Unlisten = () => undefined;
 
   constructor(parts: EdgeAgentParts) {
     this.#parts = parts;
     this.#metrics = new EdgeMetrics(parts.metrics);
     this.#stoppage = new Stoppage('connection of this edge with its hub', parts);
-    this.#awaySinceMs = parts.clock.wallMs();
+    this.#unreachableSinceMs = parts.clock.wallMs();
   }
 
   /** Returns the lag of a stream, for each stream of the hub that collects it. */
@@ -110,7 +110,7 @@ export class EdgeAgent {
     if (upstreams.length > 0) return Promise.all(upstreams.map((upstream) => upstream.info()));
     const found = streams.undecided().includes(stream) ? streams.find(stream) : undefined;
     if (found === undefined) return [];
-    const unknownSinceMs = this.#awaySinceMs ?? clock.wallMs();
+    const unknownSinceMs = this.#unreachableSinceMs ?? clock.wallMs();
     return [await describeLag(found, clock, { target: undefined, position: found.first, unknownSinceMs })];
   }
 
@@ -125,7 +125,7 @@ export class EdgeAgent {
       void this.#checkOffered();
     });
     this.#saveLater();
-    this.#showLater();
+    this.#scheduleMetrics();
     void this.#connect();
   }
 
@@ -134,7 +134,7 @@ export class EdgeAgent {
     this.#unlisten();
     this.#cancelDial();
     this.#cancelSave();
-    this.#cancelShow();
+    this.#cancelMetrics();
     this.#cancelDecision();
     this.#save();
     for (const upstream of this.#upstreams.values()) upstream.disconnect();
@@ -146,7 +146,7 @@ export class EdgeAgent {
     for (const [key, { wanted }] of this.#upstreams) {
       if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
       this.#end(key);
-      this.#answered = this.#answered.filter(({ stream }) => stream !== wanted.stream);
+      this.#decided = this.#decided.filter(({ stream }) => stream !== wanted.stream);
       this.#planning?.abort();
     }
   }
@@ -156,7 +156,7 @@ export class EdgeAgent {
     const hub = this.#hub;
     if (hub === undefined || this.#offered === undefined) return;
     const offered = await this.#parts.streams.offered();
-    if (hub === this.#hub && textOf(offered) !== textOf(this.#offered)) this.#planning?.abort();
+    if (hub === this.#hub && offerToString(offered) !== offerToString(this.#offered)) this.#planning?.abort();
   }
 
   async #connect(): Promise<void> {
@@ -180,7 +180,7 @@ export class EdgeAgent {
     this.#cancelDecision();
     this.#hub?.close();
     this.#hub = undefined;
-    this.#awaySinceMs ??= clock.wallMs();
+    this.#unreachableSinceMs ??= clock.wallMs();
     this.#offered = undefined;
     this.#redial(clock.now() - fromMs);
   }
@@ -198,13 +198,13 @@ export class EdgeAgent {
     // Streams may have been added while `offered` looked up their sources.
     void this.#checkOffered();
     try {
-      for await (const wanted of hub.plan(offered, signal)) {
+      for await (const requested of hub.plan(offered, signal)) {
         this.#tries = 0;
         this.#workingSinceMs ??= this.#parts.clock.now();
         this.#stoppage.end();
-        this.#awaySinceMs = undefined;
-        this.#follow(hub, wanted);
-        this.#decideLater(offered, wanted);
+        this.#unreachableSinceMs = undefined;
+        this.#applyPlan(hub, requested);
+        this.#decideLater(offered, requested);
       }
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -213,13 +213,13 @@ export class EdgeAgent {
   }
 
   /** Schedules the release of the streams that the hub does not collect. A new plan cancels it. */
-  #decideLater(offered: readonly OfferedStream[], wanted: readonly WantedStream[]): void {
+  #decideLater(offered: readonly OfferedStream[], requested: readonly CollectedStream[]): void {
     const { clock, streams } = this.#parts;
-    const keys = new Set(wanted.map(keyOf));
+    const keys = new Set(requested.map(keyOf));
     this.#cancelDecision();
-    this.#cancelDecision = clock.setTimer(after(clock.now(), decideMs), () => {
+    this.#cancelDecision = clock.setTimer(after(clock.now(), planStableMs), () => {
       for (const key of this.#upstreams.keys()) if (!keys.has(key)) this.#end(key);
-      this.#answered = offered;
+      this.#decided = offered;
       streams.markDecided(offered);
       this.#save();
     });
@@ -230,7 +230,7 @@ export class EdgeAgent {
     const { clock, random } = this.#parts;
     const sinceMs = this.#workingSinceMs;
     this.#workingSinceMs = undefined;
-    if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
+    if (sinceMs !== undefined && clock.now() - sinceMs >= stableConnectionMs) this.#losses = 0;
     const hasWorked = sinceMs !== undefined;
     // Cap the backoff before jitter is applied. Capping afterwards would give all edges the same delay.
     const backoffMaxMs = Math.min(redial.backoffMaxMs, Math.max(0, roundMs - triedMs));
@@ -243,19 +243,19 @@ export class EdgeAgent {
   }
 
   /** Applies a plan of the hub: starts, resumes or disconnects the transfers. */
-  #follow(hub: HubConnection, wanted: readonly WantedStream[]): void {
-    const keys = new Set(wanted.map(keyOf));
+  #applyPlan(hub: HubConnection, requested: readonly CollectedStream[]): void {
+    const keys = new Set(requested.map(keyOf));
     for (const [key, upstream] of this.#upstreams) {
       if (upstream.log !== this.#parts.streams.find(upstream.wanted.stream)?.log) this.#end(key);
       else if (!keys.has(key)) upstream.disconnect();
     }
-    for (const one of wanted) {
+    for (const one of requested) {
       const known = this.#upstreams.get(keyOf(one));
       if (known?.isConnectedTo(hub) === true) continue;
       (known ?? this.#add(one, 1))?.connect(hub, one);
     }
     // Release the initial holds of the collected streams. Their transfers now hold the records that they need.
-    const names = new Set(wanted.map(({ stream }) => stream));
+    const names = new Set(requested.map(({ stream }) => stream));
     this.#parts.streams.markDecided((this.#offered ?? []).filter(({ stream }) => names.has(stream)));
     this.#save();
   }
@@ -268,30 +268,30 @@ export class EdgeAgent {
     this.#upstreams.delete(key);
   }
 
-  #add(wanted: WantedStream, position: number): Upstream | undefined {
+  #add(requested: CollectedStream, position: number): Upstream | undefined {
     const { streams, clock, logger, concerns, compressor } = this.#parts;
-    const stream = streams.find(wanted.stream);
+    const stream = streams.find(requested.stream);
     if (stream === undefined) return undefined;
     const metrics = this.#metrics;
-    const upstream = new Upstream(wanted, stream, { clock, logger, concerns, position, compressor, metrics });
-    this.#upstreams.set(keyOf(wanted), upstream);
+    const upstream = new Upstream(requested, stream, { clock, logger, concerns, position, compressor, metrics });
+    this.#upstreams.set(keyOf(requested), upstream);
     return upstream;
   }
 
   #saveLater(): void {
     const { clock } = this.#parts;
-    this.#cancelSave = clock.setTimer(after(clock.now(), saveMs), () => {
+    this.#cancelSave = clock.setTimer(after(clock.now(), saveIntervalMs), () => {
       this.#save();
       this.#saveLater();
     });
   }
 
-  #showLater(): void {
+  #scheduleMetrics(): void {
     const { clock } = this.#parts;
-    this.#cancelShow = clock.setTimer(after(clock.now(), showMs), () => void this.#show());
+    this.#cancelMetrics = clock.setTimer(after(clock.now(), metricsIntervalMs), () => void this.#updateMetrics());
   }
 
-  async #show(): Promise<void> {
+  async #updateMetrics(): Promise<void> {
     const { clock, streams, logger } = this.#parts;
     const names = new Set([
       ...streams.undecided(),
@@ -300,13 +300,14 @@ export class EdgeAgent {
     try {
       const infos: (UpstreamInfo & { readonly stream: string })[] = [];
       for (const stream of names) for (const info of await this.infoOf(stream)) infos.push({ ...info, stream });
-      const awayMs = this.#awaySinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#awaySinceMs);
+      const awayMs =
+        this.#unreachableSinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#unreachableSinceMs);
       this.#metrics.update(awayMs, infos);
     } catch (error) {
       // A stream was closed meanwhile, or the disk failed.
       logger.debug('the metrics of an edge are late', { error });
     }
-    if (!this.#isStopped) this.#showLater();
+    if (!this.#isStopped) this.#scheduleMetrics();
   }
 
   /** Persists the plan and the positions. A failed write is retried in the next period. */
@@ -314,7 +315,7 @@ export class EdgeAgent {
     const { memory, logger } = this.#parts;
     const states = Array.from(this.#upstreams.values(), ({ wanted, log, position }) => ({ wanted, log, position }));
     try {
-      memory.save(states, this.#answered);
+      memory.save(states, this.#decided);
       this.#isSaveFailing = false;
     } catch (error) {
       const text = 'an edge cannot store the progress of its hub; it keeps sending and retries';
@@ -324,10 +325,10 @@ export class EdgeAgent {
   }
 }
 
-function textOf(offered: readonly OfferedStream[]): string {
+function offerToString(offered: readonly OfferedStream[]): string {
   return JSON.stringify(offered);
 }
 
-function keyOf({ stream, target, topics }: WantedStream): string {
+function keyOf({ stream, target, topics }: CollectedStream): string {
   return JSON.stringify([stream, target, topics]);
 }

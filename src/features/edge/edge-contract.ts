@@ -2,8 +2,8 @@ import { call, channel, defineService, stream } from '../../cluster/rpc/contract
 import type { LogGeneration } from '../../state/streams/api/engine.js';
 import type { ValuesRequest } from '../devices/api/edge-states.js';
 import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.js';
-import type { HubFile, WantedParts } from './api/hub-files.js';
-import type { EdgeOffer, OfferedStream, SentPart, WantedStream } from './hub-connection.js';
+import type { HubFile, FilePartsRequest } from './api/hub-files.js';
+import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
 import type { FeedingStream } from './source-path.js';
@@ -50,7 +50,7 @@ export interface FollowedPosition extends NamedStream {
  * Device requests that an edge forwards to its hub. `device` is the device's name at the edge. The response is `null`
  * if the hub has nothing for that device, or the edge has no permission for it.
  */
-const deviceQuestions = {
+const deviceRequests = {
   wanted: call<{ readonly device: string }, Awaited<ReturnType<DeviceServices['wanted']>> | null>({ idempotent: true }),
   firmware: call<{ readonly device: string }, FirmwareOrder | null>({ idempotent: true }),
 };
@@ -62,7 +62,7 @@ export type EdgeMethods = typeof edgeContract.methods;
 export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
-    plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
+    plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly CollectedStream[]>(),
     /**
      * Yields whether this hub node has lost its registry, initially and after each change. Fails with `stopped` when
      * the node begins to stop.
@@ -78,8 +78,8 @@ export const edgeContract = defineService('scalebus.edge', {
     followed: call<FollowedPosition>({ idempotent: true }),
     feeding: call<NamedStream, readonly FeedingStream[]>({ idempotent: true }),
     file: call<{ readonly ticket: string }, HubFile>({ idempotent: true }),
-    fileParts: stream<WantedParts, Uint8Array>(),
-    ...deviceQuestions,
+    fileParts: stream<FilePartsRequest, Uint8Array>(),
+    ...deviceRequests,
   },
 });
 
@@ -87,9 +87,9 @@ export const edgeContract = defineService('scalebus.edge', {
  * Internal service of the edge nodes that have a link to the hub. It forwards device requests for the other nodes of
  * the edge, which can have devices too.
  */
-export const hubQuestionsContract = defineService('scalebus.edge-questions', {
+export const hubRequestsContract = defineService('scalebus.edge-questions', {
   version: '1.0.0',
-  methods: deviceQuestions,
+  methods: deviceRequests,
 });
 
 /** Internal service of each hub node, about the edges that are connected to it. */

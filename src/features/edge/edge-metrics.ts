@@ -19,7 +19,7 @@ export const edgeMetrics = {
   lost: declareCounter('scalebus_edge_lost_total', 'Records that were lost before the hub had them'),
 };
 
-const ofStreams = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMetrics.oldest];
+const perStreamMetrics = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMetrics.oldest];
 
 /** Publishes the lag of the hub, for each local stream and the hub stream that collects it. */
 export class EdgeMetrics {
@@ -47,7 +47,7 @@ export class EdgeMetrics {
       edgeMetrics.oldest.in(this.#metrics, labels).set(oldestMs);
     }
     for (const [key, labels] of this.#shown) {
-      if (!shown.has(key)) for (const { name } of ofStreams) this.#metrics.forget?.(name, labels);
+      if (!shown.has(key)) for (const { name } of perStreamMetrics) this.#metrics.forget?.(name, labels);
     }
     this.#shown = shown;
   }

@@ -7,18 +7,18 @@ import { ClusterError } from '../../base/errors.js';
 import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
-import { askLeader } from './ask-leader.js';
-import type { OfferedStream, WantedStream } from './hub-connection.js';
+import { callLeader } from './ask-leader.js';
+import type { OfferedStream, CollectedStream } from './hub-connection.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/api/engine.js';
-import { takeEdgeStates } from '../devices/api/edge-states.js';
+import { receiveEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { fileHandlers } from './files/file-handlers.js';
 import { EdgePositions } from './limits/edge-positions.js';
 import { EdgeCapacity } from './limits/edge-capacity.js';
-import { questionHandlers } from './questions/question-handlers.js';
+import { deviceRequestHandlers } from './questions/question-handlers.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
 import { announceCarrier } from './silent-links.js';
@@ -67,15 +67,15 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
-  const concerns = healthOf(host);
-  const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
+  const health = healthOf(host);
+  const positions = new EdgePositions({ logger, concerns: health }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
   const check = (target: string, context: CallContext): readonly StreamSource[] =>
     requireSources(streams, target, admit(context));
   const running = new Map<string, () => void>();
-  const takeStates = takeEdgeStates(host);
+  const takeStates = receiveEdgeStates(host);
   const store = createRecordIntake(host, streams, codec);
   // Decoding packed records needs code generation, which a node may forbid.
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
@@ -85,7 +85,7 @@ export function edgeHandlers(
   return {
     plan: ({ offered }, context) => {
       admit(context);
-      return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
+      return planFor({ streams, paths, logger, concerns: health, compressor }, offered, context);
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) => {
       const edge = admit(context).name;
@@ -108,7 +108,7 @@ export function edgeHandlers(
     position: ({ stream, log }, context) => {
       check(stream, context);
       positions.admit(context.caller, 'log', stream, log);
-      return askLeader(streams, stream, (leader) => leader.transferPosition(stream, log));
+      return callLeader(streams, stream, (leader) => leader.transferPosition(stream, log));
     },
     send: (messages, context) => {
       const open = (stream: string, log: string): ((transfer: Transfer) => Promise<number>) => {
@@ -127,7 +127,7 @@ export function edgeHandlers(
     },
     ...followHandlers(access, streams, paths, positions),
     ...fileHandlers(host, admit),
-    ...questionHandlers(host, admit),
+    ...deviceRequestHandlers(host, admit),
   };
 }
 
@@ -174,19 +174,19 @@ function followHandlers(
  */
 async function* watchCutOff(
   { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
-  stopAsked: CancelToken,
+  stopRequested: CancelToken,
   signal: AbortSignal,
 ): AsyncGenerator<boolean, undefined> {
-  if (stopAsked.cancelled) throw stoppingError();
-  const answers = new PushQueue<boolean>();
-  const end = (): void => answers.end();
-  const next = (state: RegistryState): void => answers.push(state !== 'connected' && state !== 'reconnected');
-  const fail = (error: unknown): void => answers.fail(ClusterError.from(error, 'unavailable'));
+  if (stopRequested.cancelled) throw stoppingError();
+  const states = new PushQueue<boolean>();
+  const end = (): void => states.end();
+  const next = (state: RegistryState): void => states.push(state !== 'connected' && state !== 'reconnected');
+  const fail = (error: unknown): void => states.fail(ClusterError.from(error, 'unavailable'));
   const watching = isPresent ? state$.subscribe({ next, error: fail, complete: end }) : undefined;
-  if (!isPresent) answers.push(false);
-  const unlistens = [onAbort(signal, end), stopAsked.listen(() => answers.fail(stoppingError()))];
+  if (!isPresent) states.push(false);
+  const unlistens = [onAbort(signal, end), stopRequested.listen(() => states.fail(stoppingError()))];
   try {
-    yield* answers;
+    yield* states;
   } finally {
     for (const unlisten of unlistens) unlisten();
     watching?.unsubscribe();
@@ -213,8 +213,8 @@ function requireSources(streams: NodeStreams, target: string, { name }: Principa
 function requireFollow(edge: Principal, stream: string): void {
   if (edge.allows('follow', stream)) return;
   if (isFileStream(stream)) throw refuseFileStream();
-  const todo = `add it to follow in the account`;
-  throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${todo}`);
+  const advice = `add it to follow in the account`;
+  throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${advice}`);
 }
 
 /** Fetches the log id, next sequence and generations of a stream from its leader. */
@@ -231,7 +231,7 @@ async function* planFor(
   { streams, paths, logger, concerns, compressor }: HubParts,
   offered: readonly OfferedStream[],
   { caller, signal }: CallContext,
-): AsyncGenerator<readonly WantedStream[], undefined> {
+): AsyncGenerator<readonly CollectedStream[], undefined> {
   if (offered.length > offeredMax) throw new ClusterError('too-large', `an edge may offer ${offeredMax} streams`);
   const names = offered.map(({ stream }) => stream);
   const changes = new PushQueue<true>();
@@ -243,7 +243,7 @@ async function* planFor(
   // A cycle is possible only if the edge has records from this hub.
   const isFollowing = offered.some(({ from = [] }) => from.length > 0);
   let stoppages: Stoppage[] = [];
-  const isSound = async ({ target }: WantedStream): Promise<boolean> => {
+  const hasValidPath = async ({ target }: CollectedStream): Promise<boolean> => {
     try {
       if (isFollowing) await paths.check(target, streams.definitionOf(target));
       return true;
@@ -261,12 +261,12 @@ async function* planFor(
       const all = streams.collectorsOf(caller, names);
       const earlier = stoppages;
       stoppages = [];
-      const sound = await Promise.all(all.map(isSound));
+      const valid = await Promise.all(all.map(hasValidPath));
       for (const stoppage of earlier) stoppage.end();
-      const wanted: WantedStream[] = [];
-      for (const [index, one] of all.entries()) if (sound[index] === true) wanted.push({ ...one, accepts });
-      const text = JSON.stringify(wanted);
-      if (text !== last) yield wanted;
+      const requested: CollectedStream[] = [];
+      for (const [index, one] of all.entries()) if (valid[index] === true) requested.push({ ...one, accepts });
+      const text = JSON.stringify(requested);
+      if (text !== last) yield requested;
       last = text;
       if ((await changes.next()).done === true) return undefined;
       // The next iteration covers all changes so far.
@@ -282,9 +282,9 @@ async function* planFor(
 
 /** Limits the size of the patterns. They come from the definition of an edge stream, which has the same limit. */
 function checkFollowedPatterns(patterns: readonly string[] = []): void {
-  const { valueBytesMax: most } = tableLimits;
-  if (patterns.length <= most && patterns.reduce((sum, { length }) => sum + length, 0) <= most) return;
-  throw new ClusterError('too-large', `the patterns of a source may have ${most} characters`, { ran: false });
+  const { valueBytesMax: charsMax } = tableLimits;
+  if (patterns.length <= charsMax && patterns.reduce((sum, { length }) => sum + length, 0) <= charsMax) return;
+  throw new ClusterError('too-large', `the patterns of a source may have ${charsMax} characters`, { ran: false });
 }
 
 /** Creates the limits that all channels of one edge share. */

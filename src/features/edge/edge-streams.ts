@@ -1,7 +1,7 @@
 import { isFileStream } from '../../cluster/access/system-names.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Unlisten } from '../../base/listeners.js';
-import type { OfferedStream, WantedStream } from './hub-connection.js';
+import type { OfferedStream, CollectedStream } from './hub-connection.js';
 import { SentStream } from './sent-stream.js';
 import type { LocalStreams, NodeStreams } from '../../state/streams/api/engine.js';
 import type { Log, LogHold } from '../../io/storage/log.js';
@@ -10,7 +10,7 @@ import type { SourcePaths } from './source-paths.js';
 
 /** A stream that the hub collects, and the position before which the hub has stored its records. */
 export interface SentStreamState {
-  readonly wanted: WantedStream;
+  readonly wanted: CollectedStream;
   /** The id of the stream's log. */
   readonly log: string;
   readonly position: number;
@@ -20,10 +20,10 @@ export interface SentStreamState {
 export class OwnStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
-  readonly #holds: FirstHolds;
+  readonly #holds: InitialHolds;
   readonly #paths: SourcePaths;
 
-  constructor(streams: NodeStreams, local: LocalStreams, holds: FirstHolds, paths: SourcePaths) {
+  constructor(streams: NodeStreams, local: LocalStreams, holds: InitialHolds, paths: SourcePaths) {
     this.#streams = streams;
     this.#local = local;
     this.#holds = holds;
@@ -58,9 +58,9 @@ export class OwnStreams {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
   }
 
-  /** Calls `see` when a stream is added or removed. */
-  listen(see: () => void): Unlisten {
-    return this.#streams.listen(see);
+  /** Calls `listener` when a stream is added or removed. */
+  listen(listener: () => void): Unlisten {
+    return this.#streams.listen(listener);
   }
 
   #names(): readonly string[] {
@@ -72,7 +72,7 @@ export class OwnStreams {
  * Protects the records that the hub may still need from retention, from the time a stream opens until the hub has
  * decided whether it collects it. After that, the transfers hold what they need.
  */
-export class FirstHolds {
+export class InitialHolds {
   readonly #plan: StoredPlan;
   readonly #holds = new Map<string, LogHold>();
 
@@ -101,13 +101,13 @@ export class FirstHolds {
 export class StoredPlan {
   readonly #table: StateTable;
   /** Ids of the logs that the hub does not collect. */
-  #unwanted: readonly string[];
+  #uncollected: readonly string[];
   /** Serialized form of the last save, used to skip writes that change nothing. */
   #last = '';
 
   constructor(table: StateTable) {
     this.#table = table;
-    this.#unwanted = this.#read('unwanted').filter((log) => typeof log === 'string');
+    this.#uncollected = this.#read('unwanted').filter((log) => typeof log === 'string');
   }
 
   load(): readonly SentStreamState[] {
@@ -119,19 +119,19 @@ export class StoredPlan {
    * from `states`. Throws like `StateTable.put`.
    */
   save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
-    const wanted = new Set(states.map(({ log }) => log));
-    const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#unwanted;
-    this.#unwanted = known.filter((log) => !wanted.has(log));
-    const [plan, unwanted] = [JSON.stringify(states), JSON.stringify(this.#unwanted)];
-    if (plan + unwanted === this.#last) return;
+    const collected = new Set(states.map(({ log }) => log));
+    const known = offered.length > 0 ? offered.map(({ log }) => log) : this.#uncollected;
+    this.#uncollected = known.filter((log) => !collected.has(log));
+    const [plan, uncollected] = [JSON.stringify(states), JSON.stringify(this.#uncollected)];
+    if (plan + uncollected === this.#last) return;
     this.#table.put('plan', textToBytes(plan));
-    this.#table.put('unwanted', textToBytes(unwanted));
-    this.#last = plan + unwanted;
+    this.#table.put('unwanted', textToBytes(uncollected));
+    this.#last = plan + uncollected;
   }
 
   /** Returns the first sequence of a log that the hub may still need, or `undefined` if it needs none. */
   neededFrom(log: string): number | undefined {
-    if (this.#unwanted.includes(log)) return undefined;
+    if (this.#uncollected.includes(log)) return undefined;
     const positions = this.load().flatMap((state) => (state.log === log ? [state.position] : []));
     return positions.length === 0 ? 1 : Math.min(...positions);
   }

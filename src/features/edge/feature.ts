@@ -2,7 +2,7 @@ import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streamsExtension } from '../../state/streams/api/extension.js';
 import { streams } from '../../state/streams/feature.js';
-import { addedAnswers } from '../devices/api/device-services.js';
+import { serviceOverrides } from '../devices/api/device-services.js';
 import { devices } from '../devices/feature.js';
 import type { EdgeHostOptions } from './start.js';
 
@@ -12,7 +12,7 @@ export const edge = defineFeature({
   uses: [registry, streams, devices],
   extensions: [
     extend(streamsExtension, () => import('./start.js')),
-    extend(addedAnswers, () => import('./questions/hub-answers.js')),
+    extend(serviceOverrides, () => import('./questions/hub-answers.js')),
   ],
   // Start eagerly, because an edge must reach its hub, and the edges of a hub may call immediately.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {

@@ -9,8 +9,8 @@ import {
   type Transfer,
 } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
-import { agreeOnLives } from './legacy-position.js';
-import { aheadError, findPosition, lifeAt, readTransfers } from './life-transfers.js';
+import { migrateLegacyPosition } from './legacy-position.js';
+import { aheadError, findPosition, generationAt, readTransfers } from './life-transfers.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** A source stream from which another stream collects records. */
@@ -22,10 +22,10 @@ export interface FollowedSource {
    */
   find(): Promise<FoundLog>;
   /**
-   * Reads the stored records from a sequence on, and then new ones. Fails unless `life` is still the newest generation
+   * Reads the stored records from a sequence on, and then new ones. Fails unless `generation` is still the newest generation
    * of the log.
    */
-  read(life: string, from: number): ChunkSource;
+  read(generation: string, from: number): ChunkSource;
   /** Reports that the target has stored all records before this sequence, so the source need not retain them for it. */
   stored(before: number): Promise<void>;
 }
@@ -39,7 +39,7 @@ export interface FollowerParts extends StoppageParts {
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
-const sayAgainMs = 5000;
+const reportRetryMs = 5000;
 
 /**
  * Copies a source stream into a stream of this node, each record once and in order, for as long as both exist.
@@ -58,15 +58,15 @@ export class Follower {
   #ahead: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
   /** Number of runs since the last progress, which determines the backoff. */
-  #pauses = 0;
+  #attempts = 0;
   #isRunning = false;
   #isStopped = false;
   #hasWarned = false;
   /** Latest position that has not been sent to the source yet. */
-  #unsaid: number | undefined;
-  #isSaying = false;
+  #unreported: number | undefined;
+  #isReporting = false;
   #cancelTimer: CancelTimer = () => undefined;
-  #cancelSaying: CancelTimer = () => undefined;
+  #cancelReport: CancelTimer = () => undefined;
 
   constructor(parts: FollowerParts) {
     this.#parts = parts;
@@ -97,7 +97,7 @@ export class Follower {
   stop(): void {
     this.#isStopped = true;
     this.#cancelTimer();
-    this.#cancelSaying();
+    this.#cancelReport();
     this.#stoppage.end();
     this.#reader?.close();
   }
@@ -117,12 +117,12 @@ export class Follower {
     }
     this.#reader?.close();
     this.#reader = undefined;
-    this.#unsaid = undefined;
-    this.#cancelSaying();
+    this.#unreported = undefined;
+    this.#cancelReport();
     this.#isRunning = false;
     if (this.#isStopped) return;
-    this.#pauses += 1;
-    const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: backoff }, failure, this.#pauses);
+    this.#attempts += 1;
+    const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: backoff }, failure, this.#attempts);
     this.#cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => this.wake());
   }
 
@@ -130,20 +130,20 @@ export class Follower {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
     const { log, next, lives = singleGeneration(log) } = found;
-    const life = lifeAt(lives, next).id;
-    if (this.#ahead?.life === life) throw this.#ahead.error;
-    await agreeOnLives(this.#parts, found);
+    const generation = generationAt(lives, next).id;
+    if (this.#ahead?.life === generation) throw this.#ahead.error;
+    await migrateLegacyPosition(this.#parts, found);
     const from = await findPosition(lives, (id) => local.transferPosition(target, id));
-    if (from > next) await this.#refuseAhead(life, from);
+    if (from > next) await this.#refuseAhead(generation, from);
     if (this.#isStopped) return;
     if (from < next || this.#hasWarned) {
       logger.info('a stream collects its source', { stream: target, source: source.text, behind: next - from });
     }
     if (from === next) this.#stoppage.end();
     this.#hasWarned = false;
-    const reader = source.read(life, from);
+    const reader = source.read(generation, from);
     this.#reader = reader;
-    this.#say(from);
+    this.#reportPosition(from);
     await this.#store(readTransfers(reader, lives, from), from);
   }
 
@@ -153,51 +153,51 @@ export class Follower {
       if (this.#isStopped) return;
       await local.transfer(target, transfer);
       if (transfer.next === from) continue;
-      this.#pauses = 0;
+      this.#attempts = 0;
       this.#stoppage.end();
-      this.#say(transfer.next);
+      this.#reportPosition(transfer.next);
     }
   }
 
-  async #refuseAhead(life: string, position: number): Promise<never> {
+  async #refuseAhead(generation: string, position: number): Promise<never> {
     const { source } = this.#parts;
     // Check again: the other side of a partition may have added newer records since the first request.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
-    this.#ahead = { life, error: aheadError(source.text, next, position) };
+    this.#ahead = { life: generation, error: aheadError(source.text, next, position) };
     throw this.#ahead.error;
   }
 
   /** Reports the position to the source. One request is in flight at a time, and only the newest position is sent. */
-  #say(position: number): void {
-    this.#unsaid = position;
-    this.#cancelSaying();
-    if (!this.#isSaying) void this.#sayAll();
+  #reportPosition(position: number): void {
+    this.#unreported = position;
+    this.#cancelReport();
+    if (!this.#isReporting) void this.#sendReports();
   }
 
-  async #sayAll(): Promise<void> {
-    this.#isSaying = true;
-    while (this.#unsaid !== undefined && !this.#isStopped) {
-      const position = this.#unsaid;
-      this.#unsaid = undefined;
+  async #sendReports(): Promise<void> {
+    this.#isReporting = true;
+    while (this.#unreported !== undefined && !this.#isStopped) {
+      const position = this.#unreported;
+      this.#unreported = undefined;
       try {
         await this.#parts.source.stored(position);
       } catch (error) {
-        this.#sayLater(position, error);
+        this.#retryReport(position, error);
         break;
       }
     }
-    this.#isSaying = false;
+    this.#isReporting = false;
   }
 
   /** Retries a failed position report. It is not urgent, because the source only retains more records meanwhile. */
-  #sayLater(position: number, error: unknown): void {
+  #retryReport(position: number, error: unknown): void {
     const { source, target, clock, logger } = this.#parts;
     logger.debug('a source has not heard how far it is collected', { stream: target, source: source.text, error });
     // Without a reader, the next run reports its own start position. The source may come back with different records.
     if (this.#isStopped || this.#reader === undefined) return;
-    const newest = this.#unsaid ?? position;
-    const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: sayAgainMs }, error);
-    this.#cancelSaying = clock.setTimer(after(clock.now(), pauseMs), () => this.#say(newest));
+    const newest = this.#unreported ?? position;
+    const pauseMs = retryPauseMs(clock, { budget: 'sources', pause: reportRetryMs }, error);
+    this.#cancelReport = clock.setTimer(after(clock.now(), pauseMs), () => this.#reportPosition(newest));
   }
 }

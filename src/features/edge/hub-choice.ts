@@ -21,9 +21,9 @@ export interface HubChoiceDeps {
  */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
 /** Time in which the address of a silent link must accept a new connection, on a fast network. */
-const promptMs = 500;
+const dialGraceMs = 500;
 /** Time for which the last measured dial time is used as an estimate of the network's latency. */
-const rememberMs = 60_000;
+const latencyTtlMs = 60_000;
 
 /** Reasons for which an edge leaves its hub node, each with its log message. */
 const moves = {
@@ -44,7 +44,7 @@ export interface LinkUser {
    * Called with true when the link is silent and its address does not accept a new connection either, and with false
    * when one of them responds.
    */
-  readonly onSuspect: (isInDoubt: boolean) => void;
+  readonly onSuspect: (isSuspect: boolean) => void;
 }
 
 /** A search for a node to replace `hub`. Calling `leave` aborts `signal`. */
@@ -74,7 +74,7 @@ export class HubChoice {
   /** The last address that was suspected to be down, until it responds again. */
   #silent: string | undefined;
   /** Time and duration of the last successful dial to the address of a silent link. */
-  #lastAnswer = { atMs: -Infinity, tookMs: 0 };
+  #lastDial = { atMs: -Infinity, tookMs: 0 };
 
   constructor(addresses: readonly string[], deps: HubChoiceDeps) {
     this.#addresses = addresses;
@@ -99,17 +99,19 @@ export class HubChoice {
     const { logger, clock } = this.#deps;
     const { ended, leave } = user;
     const others = this.#othersThan(address);
-    const doubt = (isInDoubt: boolean): void => {
-      if (isInDoubt) this.#silent = address;
+    const setSuspect = (isSuspect: boolean): void => {
+      if (isSuspect) this.#silent = address;
       else if (this.#silent === address) this.#silent = undefined;
-      user.onSuspect(isInDoubt);
+      user.onSuspect(isSuspect);
     };
-    const searchWay = createSwitch(ended, (signal) => {
-      void this.#search({ hub, reason: 'silent', signal, leave }, () => this.#findWay(address, signal, doubt));
+    const searchAlternative = createSwitch(ended, (signal) => {
+      void this.#search({ hub, reason: 'silent', signal, leave }, () =>
+        this.#findAlternative(address, signal, setSuspect),
+      );
     });
     const onChange = (isSilent: boolean): void => {
-      searchWay(isSilent);
-      if (!isSilent) doubt(false);
+      searchAlternative(isSilent);
+      if (!isSilent) setSuspect(false);
     };
     onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
     if (others.length === 0) return;
@@ -137,7 +139,7 @@ export class HubChoice {
    * release.
    */
   isReachable(address: string): Promise<boolean> {
-    return this.#ask(address, () => Promise.resolve(true));
+    return this.#probe(address, () => Promise.resolve(true));
   }
 
   async #search({ hub, reason, signal, leave }: Search, find: () => Promise<string | undefined>): Promise<void> {
@@ -164,30 +166,34 @@ export class HubChoice {
    * dialed before and after the others, so that neither a single lost packet nor the end of a total outage causes a
    * move.
    */
-  async #findWay(own: string, signal: AbortSignal, doubt: (isInDoubt: boolean) => void): Promise<string | undefined> {
+  async #findAlternative(
+    own: string,
+    signal: AbortSignal,
+    setSuspect: (isSuspect: boolean) => void,
+  ): Promise<string | undefined> {
     const { clock } = this.#deps;
-    let hasAnswered = false;
+    let hasResponded = false;
     const dial = async (): Promise<void> => {
       const fromMs = clock.now();
       if (!(await this.isReachable(own))) return;
-      hasAnswered = true;
-      this.#lastAnswer = { atMs: clock.now(), tookMs: clock.now() - fromMs };
-      if (!signal.aborted) doubt(false);
+      hasResponded = true;
+      this.#lastDial = { atMs: clock.now(), tookMs: clock.now() - fromMs };
+      if (!signal.aborted) setSuspect(false);
     };
-    const isInTime = async (usualMs: number): Promise<boolean> => {
-      if (!hasAnswered && !signal.aborted) await endsInTime(clock, promptMs + 2 * usualMs, dial());
-      return hasAnswered || signal.aborted;
+    const isInTime = async (expectedMs: number): Promise<boolean> => {
+      if (!hasResponded && !signal.aborted) await endsInTime(clock, dialGraceMs + 2 * expectedMs, dial());
+      return hasResponded || signal.aborted;
     };
-    const { atMs, tookMs } = this.#lastAnswer;
-    if (await isInTime(clock.now() - atMs < rememberMs ? tookMs : 0)) return undefined;
-    doubt(true);
-    const askedMs = clock.now();
-    const other = await this.#findAnswering(this.#othersThan(own));
-    return other === undefined || (await isInTime(clock.now() - askedMs)) ? undefined : other;
+    const { atMs, tookMs } = this.#lastDial;
+    if (await isInTime(clock.now() - atMs < latencyTtlMs ? tookMs : 0)) return undefined;
+    setSuspect(true);
+    const startedMs = clock.now();
+    const other = await this.#findReachable(this.#othersThan(own));
+    return other === undefined || (await isInTime(clock.now() - startedMs)) ? undefined : other;
   }
 
   /** Dials all addresses concurrently, and resolves with the first that responds. */
-  #findAnswering(addresses: readonly string[]): Promise<string | undefined> {
+  #findReachable(addresses: readonly string[]): Promise<string | undefined> {
     return new Promise((resolve, reject) => {
       const dials = addresses.map(async (address) =>
         (await this.isReachable(address)) ? resolve(address) : undefined,
@@ -197,7 +203,7 @@ export class HubChoice {
   }
 
   #hasRegistry(address: string): Promise<boolean> {
-    return this.#ask(address, async ({ client }) => {
+    return this.#probe(address, async ({ client }) => {
       const first = client.cutOff()[Symbol.asyncIterator]().next();
       return (await within(this.#deps.clock, dialMs, first)).value === false;
     });
@@ -207,12 +213,12 @@ export class HubChoice {
    * Runs a query over a short-lived connection, which does not replace this edge's link at that node. Returns false on
    * any failure.
    */
-  async #ask(address: string, question: (link: HubLink) => Promise<boolean>): Promise<boolean> {
+  async #probe(address: string, query: (link: HubLink) => Promise<boolean>): Promise<boolean> {
     const { open, logger } = this.#deps;
     try {
       const link = await open([address], 'exchange');
       try {
-        return await question(link);
+        return await query(link);
       } finally {
         await link.close();
       }

@@ -16,7 +16,7 @@ export interface EdgeOffer {
 }
 
 /** One stream of an edge that a stream of the hub collects. */
-export interface WantedStream {
+export interface CollectedStream {
   readonly stream: string;
   /** The stream of the hub that collects it. */
   readonly target: string;
@@ -53,10 +53,10 @@ export interface HubConnection {
    * Offers the edge's streams, and yields those that the hub collects, initially and after each change. Ends with the
    * connection.
    */
-  plan(offered: readonly OfferedStream[], signal: AbortSignal): AsyncIterable<readonly WantedStream[]>;
+  plan(offered: readonly OfferedStream[], signal: AbortSignal): AsyncIterable<readonly CollectedStream[]>;
   /** Returns the first sequence of a log generation that the hub's stream does not have yet. */
-  position(target: string, life: string): Promise<number>;
+  position(target: string, generation: string): Promise<number>;
   /** Opens a channel that sends one generation of a log. */
-  open(wanted: WantedStream, life: string): PartChannel;
+  open(requested: CollectedStream, generation: string): PartChannel;
   close(): void;
 }

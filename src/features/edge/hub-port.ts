@@ -24,8 +24,8 @@ export class HubPort {
     if (this.#client === client) this.#client = undefined;
   }
 
-  /** Calls `see` whenever a connection is established. */
-  listen(see: () => void): Unlisten {
-    return this.#listeners.add(see);
+  /** Calls `listener` whenever a connection is established. */
+  listen(listener: () => void): Unlisten {
+    return this.#listeners.add(listener);
   }
 }

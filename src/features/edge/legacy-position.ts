@@ -2,7 +2,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { LocalStreams } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
-import { lifeAt, skipTo } from './life-transfers.js';
+import { generationAt, skipTo } from './life-transfers.js';
 
 interface Parts {
   readonly source: { readonly text: string };
@@ -17,15 +17,19 @@ interface Parts {
  *
  * Throws `incompatible` if the position was migrated, but the source is served by an earlier release.
  */
-export async function agreeOnLives({ source, target, local }: Parts, { log, next, lives }: FoundLog): Promise<void> {
+export async function migrateLegacyPosition(
+  { source, target, local }: Parts,
+  { log, next, lives }: FoundLog,
+): Promise<void> {
   const mark = `${log} by lives`;
-  const isByLives = (await local.transferPosition(target, mark)) > 1;
-  if (lives === undefined && isByLives) {
+  const isMigrated = (await local.transferPosition(target, mark)) > 1;
+  if (lives === undefined && isMigrated) {
     const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
     throw new ClusterError('incompatible', text);
   }
-  if (lives === undefined || isByLives) return;
+  if (lives === undefined || isMigrated) return;
   const position = await local.transferPosition(target, log);
-  if (position > 1 && position <= next) await local.transfer(target, skipTo(lifeAt(lives, position - 1).id, position));
+  if (position > 1 && position <= next)
+    await local.transfer(target, skipTo(generationAt(lives, position - 1).id, position));
   await local.transfer(target, skipTo(mark, 2));
 }

@@ -4,7 +4,7 @@ import type { PartChannel } from './hub-connection.js';
 import type { Packer } from './packer.js';
 import { SendWindow } from './send-window.js';
 
-export interface LifeSenderParts {
+export interface GenerationSenderParts {
   readonly channel: PartChannel;
   readonly packer: Packer | undefined;
   /**
@@ -16,15 +16,15 @@ export interface LifeSenderParts {
 }
 
 /** Sends the records of one log generation over one channel, with several chunks in flight. */
-export class LifeSender {
+export class GenerationSender {
   readonly life: string;
-  readonly #parts: LifeSenderParts;
+  readonly #parts: GenerationSenderParts;
   readonly #window = new SendWindow();
   #failure: ClusterError | undefined;
   #isClosed = false;
 
-  constructor(life: string, parts: LifeSenderParts) {
-    this.life = life;
+  constructor(generation: string, parts: GenerationSenderParts) {
+    this.life = generation;
     this.#parts = parts;
     this.#receive().catch((error: unknown) => this.#fail(error));
   }

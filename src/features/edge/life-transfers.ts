@@ -5,16 +5,16 @@ import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { Chunk, ChunkSource, LogGeneration, Transfer } from '../../state/streams/api/engine.js';
 
 /**
- * Finds the first sequence of a source log that the target stream is missing. `ask` returns that for one generation, or
+ * Finds the first sequence of a source log that the target stream is missing. `fetchPosition` returns that for one generation, or
  * 1 if the target does not know the generation. Generations are transferred in order, so the newest known one decides.
  */
 export async function findPosition(
-  lives: readonly LogGeneration[],
-  ask: (life: string) => Promise<number>,
+  generations: readonly LogGeneration[],
+  fetchPosition: (generation: string) => Promise<number>,
 ): Promise<number> {
   let end = Number.POSITIVE_INFINITY;
-  for (const { id, first } of lives.toReversed()) {
-    const position = await ask(id);
+  for (const { id, first } of generations.toReversed()) {
+    const position = await fetchPosition(id);
     // Records beyond the end of a generation came from another copy of the source's disk, or were lost at the source.
     if (position !== 1) return Math.min(position, end);
     end = first;
@@ -23,18 +23,20 @@ export async function findPosition(
 }
 
 /** Returns the sequence after the last record of a generation, or `Infinity` for the newest. */
-export function endOfLife(lives: readonly LogGeneration[], id: string): number {
-  return lives[lives.findIndex((life) => life.id === id) + 1]?.first ?? Number.POSITIVE_INFINITY;
+export function endOfGeneration(generations: readonly LogGeneration[], id: string): number {
+  return (
+    generations[generations.findIndex((generation) => generation.id === id) + 1]?.first ?? Number.POSITIVE_INFINITY
+  );
 }
 
 /** Returns the generation to which a sequence belongs. Sequences before the oldest generation belong to the oldest. */
-export function lifeAt(lives: readonly LogGeneration[], sequence: number): LogGeneration {
-  return must(lives.findLast(({ first }) => first <= sequence) ?? lives[0], 'a life');
+export function generationAt(generations: readonly LogGeneration[], sequence: number): LogGeneration {
+  return must(generations.findLast(({ first }) => first <= sequence) ?? generations[0], 'a life');
 }
 
 /** Creates an empty transfer that advances the target's position in a generation to `next`. */
-export function skipTo(life: string, next: number): Transfer {
-  return { log: life, from: 1, batches: [], next };
+export function skipTo(generation: string, next: number): Transfer {
+  return { log: generation, from: 1, batches: [], next };
 }
 
 /**
@@ -43,22 +45,22 @@ export function skipTo(life: string, next: number): Transfer {
  */
 export async function* readTransfers(
   source: ChunkSource,
-  lives: readonly LogGeneration[],
+  generations: readonly LogGeneration[],
   position: number,
 ): AsyncGenerator<Transfer, undefined> {
-  let life = lifeAt(lives, position);
-  let end = endOfLife(lives, life.id);
+  let generation = generationAt(generations, position);
+  let end = endOfGeneration(generations, generation.id);
   let from = position;
-  if (from > 1 && from === life.first) yield skipTo(life.id, from);
+  if (from > 1 && from === generation.first) yield skipTo(generation.id, from);
   for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
     while (chunk.next > end) {
-      if (from < end) yield { log: life.id, from, ...cutChunk(chunk, from, end) };
+      if (from < end) yield { log: generation.id, from, ...cutChunk(chunk, from, end) };
       from = end;
-      life = lifeAt(lives, from);
-      end = endOfLife(lives, life.id);
-      yield skipTo(life.id, from);
+      generation = generationAt(generations, from);
+      end = endOfGeneration(generations, generation.id);
+      yield skipTo(generation.id, from);
     }
-    yield { log: life.id, from, ...cutChunk(chunk, from, chunk.next) };
+    yield { log: generation.id, from, ...cutChunk(chunk, from, chunk.next) };
     from = chunk.next;
   }
   return undefined;
@@ -69,8 +71,8 @@ export async function* readTransfers(
  * records are new.
  */
 export function aheadError(source: string, next: number, position: number): ClusterError {
-  const fact = `${source} was collected up to ${position}, and should be at ${next} at most`;
-  return new ClusterError('damaged', `${fact}: it was set back or cloned, and gives sequences twice`);
+  const detail = `${source} was collected up to ${position}, and should be at ${next} at most`;
+  return new ClusterError('damaged', `${detail}: it was set back or cloned, and gives sequences twice`);
 }
 
 function cutChunk({ batches }: Chunk, from: number, next: number): Chunk {

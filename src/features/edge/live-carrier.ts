@@ -50,7 +50,7 @@ export class LiveCarrier {
    * Key of a row that exists while the link is suspect. It is a separate row, because earlier releases read only the
    * row with the place.
    */
-  readonly #doubtRow: string;
+  readonly #suspectRow: string;
   /** Earliest time at which this node may take over. Infinite while its link is suspect. */
   #readyAtMs = -Infinity;
   #isTakingOver = false;
@@ -62,7 +62,7 @@ export class LiveCarrier {
 
   constructor(parts: LiveCarrierParts) {
     this.#parts = parts;
-    this.#doubtRow = `${parts.row} in doubt`;
+    this.#suspectRow = `${parts.row} in doubt`;
     this.#place = Math.max(0, ...this.#others().map(({ place }) => place)) + 1;
     parts.table.set(parts.row, textToBytes(`${this.#place}`));
     this.#unlisten = parts.table.listen(() => this.#update());
@@ -73,12 +73,12 @@ export class LiveCarrier {
     return this.#others().length > 0;
   }
 
-  setSuspect(isInDoubt: boolean): void {
+  setSuspect(isSuspect: boolean): void {
     const { table, clock } = this.#parts;
-    if (isInDoubt === (this.#readyAtMs === Infinity)) return;
-    this.#readyAtMs = isInDoubt ? Infinity : clock.now() + recoverMs;
-    if (isInDoubt) table.set(this.#doubtRow, textToBytes('1'));
-    else table.remove(this.#doubtRow);
+    if (isSuspect === (this.#readyAtMs === Infinity)) return;
+    this.#readyAtMs = isSuspect ? Infinity : clock.now() + recoverMs;
+    if (isSuspect) table.set(this.#suspectRow, textToBytes('1'));
+    else table.remove(this.#suspectRow);
   }
 
   stop(): void {
@@ -86,7 +86,7 @@ export class LiveCarrier {
     this.#unlisten();
     this.#end();
     this.#parts.table.remove(this.#parts.row);
-    this.#parts.table.remove(this.#doubtRow);
+    this.#parts.table.remove(this.#suspectRow);
   }
 
   #others(): readonly Candidate[] {
@@ -95,7 +95,7 @@ export class LiveCarrier {
       const rows = table.rowsOf(node);
       const bytes = node.name === self ? undefined : rows.get(row);
       if (bytes === undefined) return [];
-      return [{ name: node.name, place: Number(bytesToText(bytes)), isInDoubt: rows.has(this.#doubtRow) }];
+      return [{ name: node.name, place: Number(bytesToText(bytes)), isInDoubt: rows.has(this.#suspectRow) }];
     });
   }
 

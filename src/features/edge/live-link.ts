@@ -73,7 +73,7 @@ export interface LiveLinkParts {
 }
 
 /** Maximum time for which the other side waits for a response. The deadline of the requester usually expires first. */
-const requestMs = 60_000;
+const requestTimeoutMaxMs = 60_000;
 
 /**
  * One side of the link that carries events and requests between an edge and its hub while they are connected. It stores
@@ -89,7 +89,7 @@ export class LiveLink {
   readonly #prefix: string;
   readonly #subscriptions: readonly BusSubscription[];
   /** Forwarded requests that wait for a response, by id. */
-  readonly #asked = new Map<
+  readonly #pending = new Map<
     number,
     { readonly resolve: (value: unknown) => void; readonly reject: (error: ClusterError) => void }
   >();
@@ -107,9 +107,11 @@ export class LiveLink {
       subscriptions.push(bus.subscribe(patterns.sent, (event) => this.#forward(event), { id: `edge ${edge}` }));
     }
     if (patterns.asked.length > 0) {
-      const asked = patterns.asked.map((pattern) => `${prefix}${pattern.startsWith('/') ? '' : '/'}${pattern}`);
+      const forwarded = patterns.asked.map((pattern) => `${prefix}${pattern.startsWith('/') ? '' : '/'}${pattern}`);
       subscriptions.push(
-        bus.respond(asked, (event, { cancel }) => this.#ask(event, cancel), { id: `edge ${edge} answers` }),
+        bus.respond(forwarded, (event, { cancel }) => this.#forwardRequest(event, cancel), {
+          id: `edge ${edge} answers`,
+        }),
       );
     }
     this.#subscriptions = subscriptions;
@@ -118,21 +120,21 @@ export class LiveLink {
   /** Handles a message from the other side. */
   receive(message: LiveMessage): void {
     if (message.kind === 'event') this.#publish(message);
-    else if (message.kind === 'request') void this.#answer(message);
+    else if (message.kind === 'request') void this.#serveRequest(message);
     else {
-      const asked = this.#asked.get(message.id);
-      this.#asked.delete(message.id);
-      if (message.kind !== 'answer') asked?.reject(refusalToError(message));
+      const forwarded = this.#pending.get(message.id);
+      this.#pending.delete(message.id);
+      if (message.kind !== 'answer') forwarded?.reject(refusalToError(message));
       // Attach the encoded bytes to the value. The bus detaches them before it passes the response to a program.
-      else asked?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
+      else forwarded?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
     }
   }
 
   stop(): void {
     for (const subscription of this.#subscriptions) subscription.stop();
     const error = new ClusterError('link-lost', `edge ${this.#parts.edge} lost its hub during the request`);
-    for (const { reject } of this.#asked.values()) reject(error);
-    this.#asked.clear();
+    for (const { reject } of this.#pending.values()) reject(error);
+    this.#pending.clear();
   }
 
   #forward(event: BusEvent): void {
@@ -144,7 +146,7 @@ export class LiveLink {
     send(withPackedPart(message, value, SharedEvent.findPacked(event)));
   }
 
-  async #ask(request: BusEvent, cancel: CancelToken): Promise<unknown> {
+  async #forwardRequest(request: BusEvent, cancel: CancelToken): Promise<unknown> {
     const { topic, value, headers } = request;
     const { edge, principal, hasCapacity, send, groupsOf } = this.#parts;
     const own = topic.slice(this.#prefix.length);
@@ -153,15 +155,21 @@ export class LiveLink {
     }
     if (!hasCapacity()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
     const id = (this.#lastId += 1);
-    const answer = new Promise((resolve, reject) => this.#asked.set(id, { resolve, reject }));
-    const unlisten = cancel.listen((reason) => this.#asked.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
+    const response = new Promise((resolve, reject) => this.#pending.set(id, { resolve, reject }));
+    const unlisten = cancel.listen((reason) => this.#pending.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
     const event = { topic: own, value, headers, groups: groupsOf(topic).responding };
-    send(withPackedPart({ kind: 'request', id, timeoutMs: requestMs, event }, value, SharedEvent.findPacked(request)));
+    send(
+      withPackedPart(
+        { kind: 'request', id, timeoutMs: requestTimeoutMaxMs, event },
+        value,
+        SharedEvent.findPacked(request),
+      ),
+    );
     try {
-      return await answer;
+      return await response;
     } finally {
       unlisten();
-      this.#asked.delete(id);
+      this.#pending.delete(id);
     }
   }
 
@@ -189,7 +197,7 @@ export class LiveLink {
     }
   }
 
-  async #answer(request: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {
+  async #serveRequest(request: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {
     const { id, timeoutMs, event } = request;
     const { bus, send, principal } = this.#parts;
     let release: (() => void) | undefined;
@@ -199,21 +207,21 @@ export class LiveLink {
       release = this.#parts.quotas?.hold(event);
       const passed = this.#withVia(event.headers);
       const options = {
-        timeoutMs: Math.min(timeoutMs, requestMs),
+        timeoutMs: Math.min(timeoutMs, requestTimeoutMaxMs),
         headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name, principal.scope),
         exceptGroups: event.groups,
         [packedOption]: takePackedPart(request),
       };
       const adapting = this.#parts.adaptRequest?.(event.topic, event.value);
       if (adapting !== undefined) {
-        const { value: asked, adaptResponse } = await adapting;
+        const { value: forwarded, adaptResponse } = await adapting;
         const unpacked = { ...options, [packedOption]: undefined };
-        const { value, headers } = await bus.request(event.topic, asked, unpacked);
+        const { value, headers } = await bus.request(event.topic, forwarded, unpacked);
         return send({ kind: 'answer', id, value: adaptResponse(value), headers });
       }
-      const answer = await bus.request(event.topic, event.value, options);
-      const { value, headers } = answer;
-      send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(answer)));
+      const response = await bus.request(event.topic, event.value, options);
+      const { value, headers } = response;
+      send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(response)));
     } catch (error) {
       send(errorToRefusal(id, error));
     } finally {

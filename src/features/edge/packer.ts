@@ -4,9 +4,9 @@ import type { Compressor } from '../../io/codec/compressor.js';
 /** Chunks below this size are sent uncompressed. */
 const packedBytesMin = 512;
 /** Maximum ratio of compressed to original size at which compression is worth it. */
-const shareMax = 0.9;
+const ratioMax = 0.9;
 /** Number of chunks that are sent uncompressed after one that did not compress well. */
-const restChunks = 16;
+const skippedChunks = 16;
 /** Throughput above which the network to the hub is faster than compression. */
 const fastBytesPerMs = 16 * 1024;
 
@@ -14,7 +14,7 @@ const fastBytesPerMs = 16 * 1024;
 export class Packer {
   readonly #compressor: Compressor;
   readonly #clock: Clock;
-  #rest = 0;
+  #chunksToSkip = 0;
   /** Moving average of the bytes per millisecond that the hub has stored. */
   #rate = 0;
   #lastMs: number;
@@ -40,13 +40,13 @@ export class Packer {
 
   async pack(chunk: Uint8Array): Promise<{ readonly chunk: Uint8Array; readonly packed?: string }> {
     if (chunk.length < packedBytesMin || this.#rate > fastBytesPerMs) return { chunk };
-    if (this.#rest > 0) {
-      this.#rest -= 1;
+    if (this.#chunksToSkip > 0) {
+      this.#chunksToSkip -= 1;
       return { chunk };
     }
     const packed = await this.#compressor.pack(chunk);
-    if (packed.length <= chunk.length * shareMax) return { chunk: packed, packed: this.#compressor.name };
-    this.#rest = restChunks;
+    if (packed.length <= chunk.length * ratioMax) return { chunk: packed, packed: this.#compressor.name };
+    this.#chunksToSkip = skippedChunks;
     return { chunk };
   }
 }

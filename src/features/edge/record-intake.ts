@@ -10,8 +10,8 @@ import { usageOf } from '../../host/node-usage.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
-import { askForLabels, knowsLabels } from '../devices/api/follow-labels.js';
-import { askLeader } from './ask-leader.js';
+import { ensureDirectory, knowsLabels } from '../devices/api/follow-labels.js';
+import { callLeader } from './ask-leader.js';
 import { type Screened, screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
 import { edgeMetrics } from './edge-metrics.js';
@@ -41,27 +41,22 @@ export function createRecordIntake(
     const { edge, stream, sources } = delivery;
     checkSourceTopics(given, stream, sources);
     const { prefix, devices } = edge.scope;
-    const lacksLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
-    const findSizeFault = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
+    const isMissingLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
+    const findSizeError = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
     const hasSizeMax = edge.quotas.messageBytesMax !== undefined;
-    const work = screenRecords(
-      given,
-      edge,
-      sources,
-      hasSizeMax ? { ...decoders, findSizeError: findSizeFault } : decoders,
-    );
+    const work = screenRecords(given, edge, sources, hasSizeMax ? { ...decoders, findSizeError } : decoders);
     // Run the first slice immediately. Most transfers need only one, and must not queue behind a long one.
     const first = work.next();
     const screened = first.done === true ? first.value : await slices.run(work);
     // Refused records are dropped for good, so fail with a retryable error if the refusal may be wrong: a revoked
     // principal refuses everything, and edges send their backlog before a starting hub has read the labels.
     if (edge.revoked.cancelled) throw new ClusterError('unavailable', `the account of edge ${edge.name} has changed`);
-    if (screened.refused.count > 0 && lacksLabels) {
-      await askForLabels(host);
+    if (screened.refused.count > 0 && isMissingLabels) {
+      await ensureDirectory(host);
       throw new ClusterError('unavailable', 'the hub has not read the labels of its devices yet');
     }
     const transfer = prefix === undefined ? screened.transfer : prefixTopics(screened.transfer, prefix);
-    const position = await askLeader(streams, stream, (leader) => leader.transfer(stream, transfer));
+    const position = await callLeader(streams, stream, (leader) => leader.transfer(stream, transfer));
     report(screened, delivery);
     return position;
   };

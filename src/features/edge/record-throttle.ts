@@ -18,7 +18,7 @@ export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
 export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
   const perSecond = payer.quotas.messagesPerSecondMax;
   if (perSecond === undefined) return undefined;
-  const inTurn = createSerializer();
+  const serialize = createSerializer();
   const pay = async (count: number): Promise<void> => {
     const waitMs = usage.findWaitMs(payer, Math.min(perSecond, count + perSecond / 2));
     if (waitMs > 0) await sleep(clock, waitMs);
@@ -26,7 +26,7 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   };
   return async function* (transfer) {
     for (const [step, count] of cutTransfer(transfer, Math.ceil(perSecond / 4))) {
-      await inTurn(() => pay(count));
+      await serialize(() => pay(count));
       yield step;
     }
   };

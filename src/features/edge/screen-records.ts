@@ -44,7 +44,7 @@ export interface ScreenDecoders {
 }
 
 /** Records that were dropped for one reason. */
-export interface LeftOut {
+export interface DroppedRecords {
   count: number;
   /** Topic of the first such record. */
   topic: string | undefined;
@@ -58,11 +58,11 @@ export interface Screened {
    */
   readonly transfer: Transfer;
   /** Records that the edge has no permission to send. */
-  readonly refused: LeftOut;
+  readonly refused: DroppedRecords;
   /**
    * Records whose values would make a reader fail or crash, or exceed the quota. The transfer has gaps in their place.
    */
-  readonly unreadable: LeftOut;
+  readonly unreadable: DroppedRecords;
   /** Reason why the first record of `unreadable` cannot be read. */
   readonly fault: string | undefined;
 }
@@ -89,9 +89,9 @@ export function* screenRecords(
       throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
     }
     for (const batch of cutBatch(whole, batchBytesMax)) {
-      const faults = yield* screen.findErrors(batch);
-      if (faults === undefined && screen.isClean(batch)) batches.push(batch);
-      else screen.clean(batch, faults, batches);
+      const errors = yield* screen.findErrors(batch);
+      if (errors === undefined && screen.isClean(batch)) batches.push(batch);
+      else screen.clean(batch, errors, batches);
       if (isSliceFull(batch.body.length) && batch.next < transfer.next) yield;
     }
   }
@@ -100,8 +100,8 @@ export function* screenRecords(
 }
 
 class Screen {
-  readonly refused: LeftOut = { count: 0, topic: undefined };
-  readonly unreadable: LeftOut = { count: 0, topic: undefined };
+  readonly refused: DroppedRecords = { count: 0, topic: undefined };
+  readonly unreadable: DroppedRecords = { count: 0, topic: undefined };
   fault: string | undefined;
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
@@ -125,14 +125,14 @@ class Screen {
    * any.
    */
   *findErrors(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
-    let faults: Map<number, string> | undefined;
+    let errors: Map<number, string> | undefined;
     const cursor = this.#cursor;
     cursor.open(batch);
     while (cursor.move()) {
       const { bytes, headersStart, valueStart, valueEnd } = cursor;
-      const sizeFault = this.#decoders.findSizeError?.(valueEnd - valueStart);
-      if (sizeFault !== undefined) {
-        (faults ??= new Map()).set(cursor.sequence, sizeFault);
+      const sizeError = this.#decoders.findSizeError?.(valueEnd - valueStart);
+      if (sizeError !== undefined) {
+        (errors ??= new Map()).set(cursor.sequence, sizeError);
         continue;
       }
       const head = this.#heads.read(bytes, headersStart, valueStart);
@@ -142,12 +142,12 @@ class Screen {
         if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
         else this.#decoders.short.decode(bytes, valueStart, valueEnd);
       } catch (error) {
-        (faults ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
+        (errors ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
         // Yield more often, because an error costs as much as decoding a hundred values.
-        if (faults.size % 256 === 0) yield;
+        if (errors.size % 256 === 0) yield;
       }
     }
-    return faults;
+    return errors;
   }
 
   *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
@@ -170,7 +170,7 @@ class Screen {
    * Rewrites a batch without its dropped records. Records keep their sequences, so each consecutive run becomes a batch
    * of its own in `runs`.
    */
-  clean(batch: RecordBatch, faults: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
+  clean(batch: RecordBatch, errors: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);
     let next = batch.first;
     const endRun = (): void => {
@@ -181,12 +181,12 @@ class Screen {
     while (cursor.move()) {
       const { topic, value, sequence } = cursor;
       if (!this.#allows(topic)) {
-        note(this.refused, topic);
+        countDropped(this.refused, topic);
         continue;
       }
-      if (faults?.has(sequence) === true) {
-        note(this.unreadable, topic);
-        this.fault ??= faults.get(sequence);
+      if (errors?.has(sequence) === true) {
+        countDropped(this.unreadable, topic);
+        this.fault ??= errors.get(sequence);
         endRun();
         runs.push({ kind: 'gap', first: sequence, next: sequence + 1, reason: 'damaged' });
         continue;
@@ -248,9 +248,9 @@ class Screen {
   }
 }
 
-function note(left: LeftOut, topic: string): void {
-  left.count += 1;
-  left.topic ??= topic;
+function countDropped(dropped: DroppedRecords, topic: string): void {
+  dropped.count += 1;
+  dropped.topic ??= topic;
 }
 
 function headToBytes(head: RecordHead): Uint8Array {

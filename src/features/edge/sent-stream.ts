@@ -15,7 +15,7 @@ export class SentStream {
   readonly #stream: HostedStream;
   readonly #log: Log;
   #hold: LogHold | undefined;
-  #known: SentStreamTime | undefined;
+  #cachedTime: SentStreamTime | undefined;
 
   constructor(name: string, stream: HostedStream, local: LocalStreams) {
     this.#name = name;
@@ -47,8 +47,8 @@ export class SentStream {
 
   /** Returns the wall-clock append time of the first record at or after a sequence, or `undefined` if there is none. */
   async timeOf(sequence: number): Promise<number | undefined> {
-    if (this.#known?.sequence !== sequence) this.#known = await findFirstTime(this.#log, sequence);
-    return this.#known?.timeMs;
+    if (this.#cachedTime?.sequence !== sequence) this.#cachedTime = await findFirstTime(this.#log, sequence);
+    return this.#cachedTime?.timeMs;
   }
 
   /** Protects the records from this sequence on from retention. `undefined` releases them. */

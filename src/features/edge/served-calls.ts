@@ -96,11 +96,11 @@ export class ServedCalls {
       cancel: running.cancel,
     };
     if (credit === 0) {
-      const answer = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
+      const response = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
       // Detach the encoded bytes again. A link has used them by now, and a local handler has not received the input
       // yet.
       takePackedPart(input);
-      send({ kind: 'answer', id, value: await answer });
+      send({ kind: 'answer', id, value: await response });
       return;
     }
     for await (const value of rpc.invokeStream(service, method, input, options)) {

@@ -14,9 +14,12 @@ const silentMs = 4000;
  * be half-open, and its node would keep routing calls and requests to it.
  */
 export async function announceCarrier(host: FeatureHost, edge: string): Promise<void> {
-  const answers = await host.clusterParts.rpc.callAll(edgeOffersContract, 'checkLinks', edge, { timeoutMs: silentMs });
-  for (const answer of answers) {
-    if (answer.kind !== 'value') host.environment.logger.debug('a node does not check the links of an edge', answer);
+  const responses = await host.clusterParts.rpc.callAll(edgeOffersContract, 'checkLinks', edge, {
+    timeoutMs: silentMs,
+  });
+  for (const response of responses) {
+    if (response.kind !== 'value')
+      host.environment.logger.debug('a node does not check the links of an edge', response);
   }
 }
 

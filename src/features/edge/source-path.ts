@@ -22,23 +22,23 @@ export interface FoundFeeding extends StreamPlace {
 const placesMax = 10_000;
 
 /**
- * Searches breadth-first for the streams that match `isWanted` and whose records reach `start`, directly or indirectly.
+ * Searches breadth-first for the streams that match `isMatch` and whose records reach `start`, directly or indirectly.
  * Each stream is visited once, so cycles elsewhere are harmless.
  */
 export async function findFeeding(
   start: StreamPlace,
   find: FindFeeding,
-  isWanted: (place: StreamPlace) => boolean,
+  isMatch: (place: StreamPlace) => boolean,
 ): Promise<readonly FoundFeeding[]> {
   const found: FoundFeeding[] = [];
   const seen = new Set<string>();
-  const waiting: FoundFeeding[] = [{ ...start, path: [placeToText(start)] }];
+  const waiting: FoundFeeding[] = [{ ...start, path: [placeToString(start)] }];
   for (let next = waiting.shift(); next !== undefined && seen.size < placesMax; next = waiting.shift()) {
     for (const { stream, edge, through = [] } of await find(next)) {
-      const place = { stream, edge, path: [...next.path, ...through, placeToText({ stream, edge })] };
-      if (seen.has(placeToText(place))) continue;
-      seen.add(placeToText(place));
-      if (isWanted(place)) found.push(place);
+      const place = { stream, edge, path: [...next.path, ...through, placeToString({ stream, edge })] };
+      if (seen.has(placeToString(place))) continue;
+      seen.add(placeToString(place));
+      if (isMatch(place)) found.push(place);
       else waiting.push(place);
     }
   }
@@ -46,7 +46,7 @@ export async function findFeeding(
 }
 
 /** Formats a stream for messages. */
-export function placeToText({ stream, edge }: StreamPlace): string {
+export function placeToString({ stream, edge }: StreamPlace): string {
   if (edge === undefined) return stream;
   return edge === 'hub' ? `${stream} of the hub` : `${stream} of edge ${edge}`;
 }

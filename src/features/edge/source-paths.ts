@@ -8,7 +8,7 @@ import {
   findFeeding,
   type FindFeeding,
   type FoundFeeding,
-  placeToText,
+  placeToString,
   type StreamPlace,
 } from './source-path.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
@@ -18,7 +18,7 @@ import type { EdgeOffer } from './hub-connection.js';
  * Timeout of the queries about the sources of streams. Whoever does not respond is queried again before records are
  * copied.
  */
-const pathMs = 3000;
+const queryTimeoutMs = 3000;
 
 /** Tracks which streams feed which others in this cluster, its edges and its hub, to prevent cycles. */
 export class SourcePaths {
@@ -41,7 +41,7 @@ export class SourcePaths {
   async check(stream: string, definition: StreamDefinition | undefined): Promise<void> {
     if (definition?.sources === undefined) return;
     const start = { stream, edge: undefined };
-    const isStart = (place: StreamPlace): boolean => placeToText(place) === stream;
+    const isStart = (place: StreamPlace): boolean => placeToString(place) === stream;
     const [loop] = await findFeeding(start, await this.#finder({ stream, definition }), isStart);
     if (loop === undefined) return;
     const path = loop.path.toReversed().join(' -> ');
@@ -63,25 +63,25 @@ export class SourcePaths {
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
 
-  async #finder(asked: {
+  async #finder(query: {
     readonly stream?: string;
     readonly definition?: StreamDefinition;
     readonly asking?: string;
   }): Promise<FindFeeding> {
     const offers = await this.#allOffers();
     return ({ stream, edge }) => {
-      if (edge === 'hub') return this.#askHub(stream);
+      if (edge === 'hub') return this.#queryHub(stream);
       if (edge !== undefined) {
         const offer = offers.find((one) => one.edge === edge && one.offered.some((its) => its.stream === stream));
         return offer?.offered.find((its) => its.stream === stream)?.from ?? [];
       }
-      const definition = stream === asked.stream ? asked.definition : this.#streams().definitionOf(stream);
+      const definition = stream === query.stream ? query.definition : this.#streams().definitionOf(stream);
       return (definition?.sources ?? []).flatMap(({ stream: source, edge: from }): readonly FeedingStream[] => {
         if (from !== '*') return [{ stream: source, edge: from }];
         const edges = new Set(
           offers.flatMap((one) => (one.offered.some((its) => its.stream === source) ? [one.edge] : [])),
         );
-        if (asked.asking !== undefined) edges.add(asked.asking);
+        if (query.asking !== undefined) edges.add(query.asking);
         return Array.from(edges, (name) => ({ stream: source, edge: name }));
       });
     };
@@ -91,14 +91,14 @@ export class SourcePaths {
   async #allOffers(): Promise<readonly EdgeOffer[]> {
     const { rpc } = this.#host.clusterParts;
     if (rpc.instances(edgeOffersContract).every(({ node }) => node === this.#host.name)) return [...this.offers];
-    const answers = await rpc.callAll(edgeOffersContract, 'list', undefined, { timeoutMs: pathMs });
-    return answers.flatMap((answer) => (answer.kind === 'value' ? answer.value : []));
+    const responses = await rpc.callAll(edgeOffersContract, 'list', undefined, { timeoutMs: queryTimeoutMs });
+    return responses.flatMap((response) => (response.kind === 'value' ? response.value : []));
   }
 
   /** Fetches the streams of this cluster whose records reach a stream of the hub. */
-  async #askHub(stream: string): Promise<readonly FeedingStream[]> {
+  async #queryHub(stream: string): Promise<readonly FeedingStream[]> {
     try {
-      return await this.#hub.client.feeding({ stream }, { timeoutMs: pathMs });
+      return await this.#hub.client.feeding({ stream }, { timeoutMs: queryTimeoutMs });
     } catch (error) {
       // The hub is unreachable, or does not let this edge follow the stream. Either way, no record comes from there.
       if (error instanceof ClusterError) return [];

@@ -6,20 +6,20 @@ import { healthOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
-import { type ChannelMessage, type EdgeMethods, hubQuestionsContract } from './edge-contract.js';
-import { relayQuestions } from './questions/relay-questions.js';
+import { type ChannelMessage, type EdgeMethods, hubRequestsContract } from './edge-contract.js';
+import { relayDeviceRequests } from './questions/relay-questions.js';
 import { type AdaptRequest, hubAccessOf } from './api/hub-files.js';
-import { askHubForFiles } from './files/ask-hub-for-files.js';
+import { createHubFileClient } from './files/ask-hub-for-files.js';
 import { HubChoice } from './hub-choice.js';
 import { openHubLink } from './hub-link.js';
 import type { HubConnection, PartChannel } from './hub-connection.js';
 import { LiveCarrier } from './live-carrier.js';
 import { runLive } from './live-channel.js';
 import { ByteThrottle } from './byte-throttle.js';
-import { tellHub } from '../devices/api/edge-states.js';
+import { sendStatesToHub } from '../devices/api/edge-states.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { type FirstHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
+import { type InitialHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
@@ -29,7 +29,7 @@ import { createGroupFinder } from './topic-groups.js';
 export interface EdgeDeps {
   readonly streams: NodeStreams;
   readonly plan: StoredPlan | undefined;
-  readonly holds: FirstHolds | undefined;
+  readonly holds: InitialHolds | undefined;
   readonly codec: LaneCodec;
   readonly paths: SourcePaths;
   readonly port: HubPort;
@@ -65,8 +65,8 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     metrics,
     compressor,
   });
-  hubAccessOf(host).files = askHubForFiles(deps.port);
-  host.clusterParts.rpc.register(hubQuestionsContract, relayQuestions(host, deps.port), { id: 'node' });
+  hubAccessOf(host).files = createHubFileClient(deps.port);
+  host.clusterParts.rpc.register(hubRequestsContract, relayDeviceRequests(host, deps.port), { id: 'node' });
   agent.start();
   return agent;
 }
@@ -92,7 +92,7 @@ async function dialHub(
   const channels = [
     (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
-    (signal: AbortSignal) => tellHub((states) => client.devices(states, { signal }), host, services, signal),
+    (signal: AbortSignal) => sendStatesToHub((states) => client.devices(states, { signal }), host, services, signal),
   ];
   const reachesHub = (): Promise<boolean> => choice.isReachable(link.address);
   const carrier = new LiveCarrier({
@@ -119,19 +119,19 @@ async function dialHub(
     ended: ended.signal,
     leave: close,
     hasStandby: () => carrier.hasStandby(),
-    onSuspect: (isInDoubt) => carrier.setSuspect(isInDoubt),
+    onSuspect: (isSuspect) => carrier.setSuspect(isSuspect),
   });
   return {
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),
     position: (target, log) => client.position({ stream: target, log }, singleAttempt),
-    open: (wanted, log) => openChannel(client, wanted.target, { log, throttle }),
+    open: (requested, log) => openChannel(client, requested.target, { log, throttle }),
     close,
   };
 }
 
 /** The log that a channel sends, and its bandwidth limit. */
-interface Way {
+interface ChannelOptions {
   readonly log: string;
   readonly throttle: ByteThrottle | undefined;
 }
@@ -148,7 +148,11 @@ async function* throttledMessages(
 }
 
 /** Opens a channel that sends a log to the hub. Many parts can be in flight, and the channel keeps their order. */
-function openChannel(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartChannel {
+function openChannel(
+  client: ServiceClient<EdgeMethods>,
+  stream: string,
+  { log, throttle }: ChannelOptions,
+): PartChannel {
   const messages = new PushQueue<ChannelMessage>();
   messages.push({ kind: 'open', stream, log });
   const close = new AbortController();

@@ -9,7 +9,7 @@ import { Collections } from './collections.js';
 import type { EdgeAgent } from './edge-agent.js';
 import { edgeContract, edgeOffersContract } from './edge-contract.js';
 import { edgeHandlers } from './edge-service.js';
-import { FirstHolds, StoredPlan } from './edge-streams.js';
+import { InitialHolds, StoredPlan } from './edge-streams.js';
 import { HubPort } from './hub-port.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { closeSilentLinks } from './silent-links.js';
@@ -34,7 +34,7 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
   const { options, environment, storage } = host;
   const { clock, logger } = environment;
   const plan = options.edge && storage && new StoredPlan(storage.state.table('edge'));
-  const holds = plan && new FirstHolds(plan);
+  const holds = plan && new InitialHolds(plan);
   const port = new HubPort();
   const paths = new SourcePaths(host, port, getStreams);
   let collections: Collections | undefined;
@@ -47,8 +47,8 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
       const streams = getStreams();
       const { local } = streams;
       followAccounts(host, () => serveEdges(host, streams, paths, codec));
-      const concerns = healthOf(host);
-      collections = local && new Collections({ streams, local, paths, hub: port, clock, logger, concerns });
+      const health = healthOf(host);
+      collections = local && new Collections({ streams, local, paths, hub: port, clock, logger, concerns: health });
       agent = options.edge && startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
       local?.showTransfers((stream) => describeTransfers(stream, agent, collections));
     },

@@ -9,7 +9,7 @@ export interface StoppageParts {
 }
 
 const changeDefinition = 'Change the definition that the message names. The transfer then resumes automatically.';
-const leaveOut = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
+const excludeRecord = 'A record cannot be stored. Change the topics of the source so that they leave it out.';
 const update = 'Update the nodes of both sides to one release. The transfer then resumes automatically.';
 
 /** Remedies for the errors that need an operator. All other errors count as transient. */
@@ -18,8 +18,8 @@ const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
     'Correct the key or the certificate of the edge, or its account at the hub. The transfer then resumes automatically.',
   'invalid-options': changeDefinition,
   'invalid-topic': changeDefinition,
-  'invalid-value': leaveOut,
-  'too-large': leaveOut,
+  'invalid-value': excludeRecord,
+  'too-large': excludeRecord,
   incompatible: update,
   protocol: update,
   damaged: 'Save the records of the source that were not collected. Then remove the source and define it again.',

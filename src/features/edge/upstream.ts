@@ -7,9 +7,9 @@ import type { Compressor } from '../../io/codec/compressor.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
 import type { Chunk } from '../../state/streams/api/engine.js';
 import type { EdgeMetrics } from './edge-metrics.js';
-import type { HubConnection, WantedStream } from './hub-connection.js';
-import { LifeSender } from './life-sender.js';
-import { aheadError, endOfLife, findPosition, readTransfers } from './life-transfers.js';
+import type { HubConnection, CollectedStream } from './hub-connection.js';
+import { GenerationSender } from './life-sender.js';
+import { aheadError, endOfGeneration, findPosition, readTransfers } from './life-transfers.js';
 import { Packer } from './packer.js';
 import type { SentStream } from './sent-stream.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
@@ -42,7 +42,7 @@ const idleCheckMs = 60_000;
 export class Upstream {
   readonly #stream: SentStream;
   readonly #parts: UpstreamParts;
-  #wanted: WantedStream;
+  #requested: CollectedStream;
   #position: number;
   /** Wall-clock time since which the hub's position is unknown, or `undefined` while the transfer works. */
   #unknownSinceMs: number | undefined;
@@ -61,21 +61,21 @@ export class Upstream {
   #close: () => void = () => undefined;
   #cancelTimer: CancelTimer = () => undefined;
 
-  constructor(wanted: WantedStream, stream: SentStream, parts: UpstreamParts) {
-    this.#wanted = wanted;
+  constructor(requested: CollectedStream, stream: SentStream, parts: UpstreamParts) {
+    this.#requested = requested;
     this.#stream = stream;
     this.#parts = parts;
     // Start no later than the newest generation: if the log has lost its tail, new records get sequences below the
     // stored position.
     this.#position = Math.min(parts.position, stream.generations().at(-1)?.first ?? 1);
     this.#sentBefore = stream.next;
-    this.#stoppage = new Stoppage(`transfer of stream ${wanted.stream} to ${wanted.target} of the hub`, parts);
+    this.#stoppage = new Stoppage(`transfer of stream ${requested.stream} to ${requested.target} of the hub`, parts);
     this.#unknownSinceMs = parts.clock.wallMs();
     stream.keepFrom(this.#position);
   }
 
-  get wanted(): WantedStream {
-    return this.#wanted;
+  get wanted(): CollectedStream {
+    return this.#requested;
   }
 
   get position(): number {
@@ -89,7 +89,7 @@ export class Upstream {
 
   async info(): Promise<UpstreamInfo> {
     const lag = await describeLag(this.#stream, this.#parts.clock, {
-      target: this.#wanted.target,
+      target: this.#requested.target,
       position: this.#position,
       unknownSinceMs: this.#unknownSinceMs,
     });
@@ -97,10 +97,10 @@ export class Upstream {
     return stopped === undefined ? lag : { ...lag, stopped };
   }
 
-  /** Restarts the transfer on a connection. `wanted` comes from the hub's current plan. */
-  connect(hub: HubConnection, wanted: WantedStream): void {
+  /** Restarts the transfer on a connection. `requested` comes from the hub's current plan. */
+  connect(hub: HubConnection, requested: CollectedStream): void {
     this.disconnect();
-    this.#wanted = wanted;
+    this.#requested = requested;
     this.#hub = hub;
     void this.#run(hub, (this.#round += 1), 0);
   }
@@ -126,11 +126,11 @@ export class Upstream {
 
   async #run(hub: HubConnection, round: number, pauses: number): Promise<void> {
     const { clock, logger } = this.#parts;
-    const { stream, target } = this.#wanted;
+    const { stream, target } = this.#requested;
     let start = this.#position;
     try {
       if (this.#ahead !== undefined) throw this.#ahead;
-      const position = await findPosition(this.#stream.generations(), (life) => hub.position(target, life));
+      const position = await findPosition(this.#stream.generations(), (generation) => hub.position(target, generation));
       if (round !== this.#round) return;
       this.#confirm(position);
       start = position;
@@ -156,28 +156,33 @@ export class Upstream {
   /** Sends until the stream or the connection ends. */
   async #transfer(hub: HubConnection, round: number): Promise<void> {
     const { clock, compressor, metrics } = this.#parts;
-    const { topics, accepts = [] } = this.#wanted;
-    const lives = this.#stream.generations();
+    const { topics, accepts = [] } = this.#requested;
+    const generations = this.#stream.generations();
     const reader = this.#stream.read(this.#position, topics);
     const packer = accepts.includes(compressor.name) ? new Packer(compressor, clock) : undefined;
-    let sender: LifeSender | undefined;
+    let sender: GenerationSender | undefined;
     const close = (): void => {
       reader.close();
       sender?.close();
     };
-    const open = (life: string): LifeSender => {
-      const end = endOfLife(lives, life);
+    const open = (generation: string): GenerationSender => {
+      const end = endOfGeneration(generations, generation);
       const onStored = (position: number, bytes: number): void => {
         this.#confirm(Math.min(position, end));
         this.#stoppage.end();
         metrics.sentBytes.add(bytes);
       };
-      return new LifeSender(life, { channel: hub.open(this.#wanted, life), packer, onStored, onFailure: close });
+      return new GenerationSender(generation, {
+        channel: hub.open(this.#requested, generation),
+        packer,
+        onStored,
+        onFailure: close,
+      });
     };
     this.#close = close;
     const cancelChecks = this.#checkWhileIdle(hub, round);
     try {
-      for await (const transfer of readTransfers(reader, lives, this.#position)) {
+      for await (const transfer of readTransfers(reader, generations, this.#position)) {
         // Channels are not ordered among each other, so start a generation only when the hub has stored the previous
         // one.
         if (sender?.life !== transfer.log) await sender?.finish();
@@ -188,7 +193,7 @@ export class Upstream {
         this.#sentBefore = Math.max(this.#sentBefore, transfer.next);
         await sender.send(transfer);
       }
-      throw sender?.failure ?? new ClusterError('unavailable', `stream ${this.#wanted.stream} was closed`);
+      throw sender?.failure ?? new ClusterError('unavailable', `stream ${this.#requested.stream} was closed`);
     } finally {
       cancelChecks();
       close();
@@ -201,11 +206,11 @@ export class Upstream {
    */
   #checkWhileIdle(hub: HubConnection, round: number): CancelTimer {
     const { clock, logger } = this.#parts;
-    const { stream, target } = this.#wanted;
+    const { stream, target } = this.#requested;
     let last = this.#position;
     const check = async (known: number): Promise<void> => {
-      const position = await findPosition(this.#stream.generations(), (life) => hub.position(target, life));
-      if (position < known && round === this.#round) this.connect(hub, this.#wanted);
+      const position = await findPosition(this.#stream.generations(), (generation) => hub.position(target, generation));
+      if (position < known && round === this.#round) this.connect(hub, this.#requested);
     };
     return every(clock, idleCheckMs, () => {
       if (last === this.#position) {
@@ -216,14 +221,14 @@ export class Upstream {
   }
 
   #reportLost(records: number): void {
-    const { stream, target } = this.#wanted;
+    const { stream, target } = this.#requested;
     this.#parts.metrics.lostRecords.add(records);
     const text = 'an edge lost records before its hub had them: the disk or its limit was full, or damaged them';
     this.#parts.logger.error(text, { stream, target, records });
   }
 
   #confirm(position: number): void {
-    const { stream } = this.#wanted;
+    const { stream } = this.#requested;
     if (!Number.isSafeInteger(position) || position < 1) {
       throw new ClusterError('protocol', `the hub says that it has stream ${stream} up to ${position}`);
     }

@@ -17,16 +17,16 @@ export interface SilenceListener {
 
 // Durations are counted in ticks of this length, so that a period in which this process was blocked counts as only one
 // tick.
-const lookMs = 500;
+const tickMs = 500;
 /**
  * Quiet ticks after which the link is pinged. A hub sends on an idle link every two seconds, so this is rarely needed.
  */
-const askLooks = 4;
-const silentLooks = 6;
+const pingTicks = 4;
+const silentTicks = 6;
 /** Quiet ticks after which a slow link counts as silent. This allows a round trip of 2.5 s. */
-const slowSilentLooks = 9;
+const slowSilentTicks = 9;
 /** A link counts as slow from its second late response within this many ticks, until it has had none for as long. */
-const rememberLooks = 120;
+const slowWindowTicks = 120;
 
 /**
  * Calls `onChange` when a link has received nothing for three seconds, and again when traffic resumes. A slow link gets
@@ -34,20 +34,20 @@ const rememberLooks = 120;
  */
 export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }: SilenceListener): CancelTimer {
   let bytes = pulse.countBytes();
-  let quietLooks = 0;
-  let looksSinceLate = Infinity;
+  let quietTicks = 0;
+  let ticksSinceLate = Infinity;
   let isSlow = false;
   let isSilent = false;
-  return onGrid(clock, lookMs, () => {
+  return onGrid(clock, tickMs, () => {
     const before = bytes;
     bytes = pulse.countBytes();
-    const isLate = bytes !== before && quietLooks >= silentLooks && quietLooks < slowSilentLooks;
-    isSlow = (isSlow || isLate) && looksSinceLate < rememberLooks;
-    looksSinceLate = isLate ? 0 : looksSinceLate + 1;
-    quietLooks = bytes === before && isWanted() ? quietLooks + 1 : 0;
-    if (quietLooks === askLooks) pulse.ask();
+    const isLate = bytes !== before && quietTicks >= silentTicks && quietTicks < slowSilentTicks;
+    isSlow = (isSlow || isLate) && ticksSinceLate < slowWindowTicks;
+    ticksSinceLate = isLate ? 0 : ticksSinceLate + 1;
+    quietTicks = bytes === before && isWanted() ? quietTicks + 1 : 0;
+    if (quietTicks === pingTicks) pulse.ask();
     const wasSilent = isSilent;
-    isSilent = quietLooks >= (isSlow ? slowSilentLooks : silentLooks);
+    isSilent = quietTicks >= (isSlow ? slowSilentTicks : silentTicks);
     if (isSilent !== wasSilent) onChange(isSilent);
   });
 }

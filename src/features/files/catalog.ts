@@ -7,7 +7,7 @@ import type { Registry } from '../../state/registry/api.js';
 import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../state/registry/api/registry-checks.js';
 import type { FileInfo } from './api.js';
-import { findQuotaFault, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
+import { findQuotaError, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
 
 /** A complete file in the catalog. */
 export interface StoredFile extends FileInfo, Occupant {
@@ -55,7 +55,7 @@ export class Catalog {
   readonly #registry: Registry;
   readonly #secrets: Secrets;
   readonly #quotasOf: (name: string) => Quotas;
-  readonly #inTurn = createFairSerializer();
+  readonly #serialize = createFairSerializer();
 
   constructor(registry: Registry, secrets: Secrets, quotasOf: (name: string) => Quotas) {
     this.#registry = registry;
@@ -89,10 +89,10 @@ export class Catalog {
    * Registers a new upload, or returns an existing one that matches `isSame`. Rejects with `too-large` if it exceeds a
    * quota.
    */
-  open(wish: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
-    return this.#takeSpace(wish.name, async (listing, mark) => {
+  open(request: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
+    return this.#takeSpace(request.name, async (listing, mark) => {
       const content = mark + this.#randomHex(6);
-      return listing.pending.find(isSame) ?? this.#reserve(listing, mark, { ...wish, content, revision: 0 });
+      return listing.pending.find(isSame) ?? this.#reserve(listing, mark, { ...request, content, revision: 0 });
     });
   }
 
@@ -100,10 +100,14 @@ export class Catalog {
   grow({ name, content }: Pending, size: number): Promise<Pending> {
     return this.#takeSpace(name, async (listing, mark) => {
       const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
-      if (upload === undefined) throw noUpload(name);
+      if (upload === undefined) throw noUploadError(name);
       if (upload.size >= size) return upload;
       const ample = { ...upload, size: Math.ceil(size * 1.25) };
-      return this.#reserve(listing, mark, this.#findFault(listing, ample) === undefined ? ample : { ...upload, size });
+      return this.#reserve(
+        listing,
+        mark,
+        this.#findQuotaError(listing, ample) === undefined ? ample : { ...upload, size },
+      );
     });
   }
 
@@ -122,39 +126,39 @@ export class Catalog {
     old: StoredFile | undefined,
   ): Promise<readonly Pending[] | undefined> {
     const path = nameToPath(filesPath, file.name);
-    const isOldKept = file.content !== upload.content;
-    const left = isOldKept ? upload : old;
+    const keepsOldContent = file.content !== upload.content;
+    const unused = keepsOldContent ? upload : old;
     const revision = await this.#commit({
       conditions: [unchanged(upload), { path, revision: old?.revision ?? 0 }],
       writes: [
         { type: 'put', path, value: JSON.stringify(file) },
-        ...(isOldKept ? [] : [{ type: 'delete', path: unchanged(upload).path } as const]),
-        ...(left === undefined ? [] : [putPending(toWaste(left, 0))]),
+        ...(keepsOldContent ? [] : [{ type: 'delete', path: unchanged(upload).path } as const]),
+        ...(unused === undefined ? [] : [putPending(toGarbage(unused, 0))]),
       ],
     });
     if (revision === undefined) return undefined;
-    return left === undefined ? [] : [toWaste(left, revision)];
+    return unused === undefined ? [] : [toGarbage(unused, revision)];
   }
 
   /** Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed meanwhile. */
   async discard(entry: StoredFile | Pending): Promise<Pending | undefined> {
-    const writes = [putPending(toWaste(entry, 0))];
+    const writes = [putPending(toGarbage(entry, 0))];
     const path = nameToPath(filesPath, entry.name);
     const revision = await this.#commit(
       'keepMs' in entry
         ? { conditions: [unchanged(entry)], writes }
         : { conditions: [{ path, revision: entry.revision }], writes: [...writes, { type: 'delete', path }] },
     );
-    return revision === undefined ? undefined : toWaste(entry, revision);
+    return revision === undefined ? undefined : toGarbage(entry, revision);
   }
 
   /** Removes the entry of a discarded content after its stream has been deleted. */
-  forget(waste: Pending): Promise<void> {
-    return this.#registry.delete(unchanged(waste).path);
+  forget(garbage: Pending): Promise<void> {
+    return this.#registry.delete(unchanged(garbage).path);
   }
 
   #takeSpace(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
-    return this.#inTurn(findTenant(name), () =>
+    return this.#serialize(findTenant(name), () =>
       untilCommitted(name, async () => {
         const listing = await this.list();
         return change(listing, listing.mark ?? this.#randomHex(3));
@@ -163,8 +167,8 @@ export class Catalog {
   }
 
   async #reserve(listing: Listing, mark: string, upload: Pending): Promise<Pending | undefined> {
-    const fault = this.#findFault(listing, upload);
-    if (fault !== undefined) throw fault;
+    const error = this.#findQuotaError(listing, upload);
+    if (error !== undefined) throw error;
     const revision = await this.#commit({
       conditions: [{ path: spacePath, revision: listing.spaceRevision }, unchanged(upload)],
       writes: [{ type: 'put', path: spacePath, value: mark }, putPending(upload)],
@@ -172,8 +176,8 @@ export class Catalog {
     return revision === undefined ? undefined : { ...upload, revision };
   }
 
-  #findFault({ files, pending }: Listing, upload: Pending): ClusterError | undefined {
-    return findQuotaFault([...files, ...pending], upload, this.#quotasOf(upload.name));
+  #findQuotaError({ files, pending }: Listing, upload: Pending): ClusterError | undefined {
+    return findQuotaError([...files, ...pending], upload, this.#quotasOf(upload.name));
   }
 
   async #commit(commit: RegistryCommit): Promise<number | undefined> {
@@ -199,11 +203,11 @@ export async function untilCommitted<Result>(name: string, change: () => Promise
 }
 
 /** Creates the error for an upload that no longer exists. */
-export function noUpload(name: string): ClusterError {
+export function noUploadError(name: string): ClusterError {
   return new ClusterError('not-found', `this upload of ${name} has ended, or was silent for too long: begin a new one`);
 }
 
-function toWaste({ name, content, size }: Occupant, revision: number): Pending {
+function toGarbage({ name, content, size }: Occupant, revision: number): Pending {
   return { name, content, size, keepMs: 0, revision };
 }
 

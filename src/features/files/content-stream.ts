@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { ClusterError, readField } from '../../base/errors.js';
 import type { StreamEvent, StreamGap, StreamSettings } from '../../state/streams/api.js';
 import { EventReader, type NodeStreams } from '../../state/streams/api/engine.js';
-import { streamMark } from './file-names.js';
+import { fileStreamPrefix } from './file-names.js';
 import { partBytes, type Seal } from './wires.js';
 
 /** Number of parts and bytes that a content has so far, and its seal if it is complete. */
@@ -13,7 +13,7 @@ export interface ContentEnd {
 }
 
 /** Prefix of a content's stream name, which is followed by the content id. */
-export const contentStreamStart: string = `${streamMark}.`;
+export const contentStreamPrefix: string = `${fileStreamPrefix}.`;
 
 /**
  * The bytes of one file content: a stream with one record for each part, followed by a `Seal` with the metadata. Each
@@ -36,8 +36,8 @@ export class ContentStream {
   }
 
   /** Creates the stream unless it exists. */
-  async create(keeping: Pick<StreamSettings, 'copies'>): Promise<void> {
-    await this.#streams.join(this.name, { ...keeping, whenFull: 'refuse' });
+  async create(settings: Pick<StreamSettings, 'copies'>): Promise<void> {
+    await this.#streams.join(this.name, { ...settings, whenFull: 'refuse' });
   }
 
   async remove(): Promise<void> {
@@ -76,7 +76,7 @@ export class ContentStream {
     );
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     const isMoved = results.some((one, at) => one.status === 'fulfilled' && one.value.sequence !== first + at + 1);
-    if (isMoved) throw this.#damaged('its parts are not in order');
+    if (isMoved) throw this.#corruptError('its parts are not in order');
   }
 
   async readEnd(): Promise<ContentEnd> {
@@ -93,7 +93,7 @@ export class ContentStream {
   async readParts(first: number, end: number): Promise<readonly Uint8Array[]> {
     const parts: Uint8Array[] = [];
     for await (const value of this.#read(first, end)) if (value instanceof Uint8Array) parts.push(value);
-    if (parts.length !== end - first) throw this.#damaged('its end is missing');
+    if (parts.length !== end - first) throw this.#corruptError('its end is missing');
     return parts;
   }
 
@@ -108,9 +108,9 @@ export class ContentStream {
     let [parts, size] = [0, 0];
     let seal: Seal | undefined;
     for await (const value of this.#read(0, Number.MAX_SAFE_INTEGER)) {
-      if (seal !== undefined) throw this.#damaged('it has records behind its end');
+      if (seal !== undefined) throw this.#corruptError('it has records behind its end');
       if (!(value instanceof Uint8Array)) seal = value;
-      else if (size % partBytes !== 0) throw this.#damaged('a part before the last one is short');
+      else if (size % partBytes !== 0) throw this.#corruptError('a part before the last one is short');
       else {
         hash.update(value);
         [parts, size] = [parts + 1, size + value.length];
@@ -128,7 +128,7 @@ export class ContentStream {
     const source = await this.#streams.hostOf(stream).read(request);
     const reader = new EventReader(this.#streams.parts.decoder);
     const onGap = ({ from: start, to }: StreamGap): void => {
-      if (to > start && start <= end) throw this.#damaged(`the disks have lost part ${start}`);
+      if (to > start && start <= end) throw this.#corruptError(`the disks have lost part ${start}`);
     };
     try {
       for (let index = first; index < end;) {
@@ -137,7 +137,7 @@ export class ContentStream {
         const events: StreamEvent[] = [];
         for (const batch of chunk.batches) reader.read(batch, (event) => events.push(event), onGap);
         for (const { id, value } of events.filter(({ sequence }) => sequence > first && sequence <= end)) {
-          if (id !== String(index) || !isRecord(value)) throw this.#damaged('its parts are not in order');
+          if (id !== String(index) || !isRecord(value)) throw this.#corruptError('its parts are not in order');
           index += 1;
           yield value;
         }
@@ -147,7 +147,7 @@ export class ContentStream {
     }
   }
 
-  #damaged(why: string): ClusterError {
+  #corruptError(why: string): ClusterError {
     return new ClusterError(
       'damaged',
       `the content in stream ${this.name} is unusable, because ${why}: put the file again`,

@@ -16,7 +16,7 @@ export interface DiskReserveParts {
   readonly logger: Logger;
 }
 
-const answerMs = 2000;
+const timeoutMs = 2000;
 const mebibyte = 1024 * 1024;
 
 /**
@@ -46,7 +46,7 @@ export class DiskReserve {
       await this.#claim(nodes, { id, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
       await stream.append(first, parts);
     } finally {
-      for (const node of nodes) void this.#ask(node, (disk) => disk.release(id));
+      for (const node of nodes) void this.#callDisk(node, (disk) => disk.release(id));
     }
   }
 
@@ -61,31 +61,31 @@ export class DiskReserve {
     return [...nodes].filter((node) => replicas?.has(node) ?? true);
   }
 
-  async #claim(nodes: readonly string[], wish: SpaceRequest): Promise<void> {
-    const lacks = await Promise.all(
-      nodes.map(async (node) => (await this.#ask(node, (disk) => disk.claim(wish))) ?? 0),
+  async #claim(nodes: readonly string[], request: SpaceRequest): Promise<void> {
+    const missingBytes = await Promise.all(
+      nodes.map(async (node) => (await this.#callDisk(node, (disk) => disk.claim(request))) ?? 0),
     );
-    const most = Math.max(0, ...lacks);
-    if (most === 0) return;
-    const [node, size] = [nodes[lacks.indexOf(most)], Math.ceil(most / mebibyte)];
+    const missingMax = Math.max(0, ...missingBytes);
+    if (missingMax === 0) return;
+    const [node, size] = [nodes[missingBytes.indexOf(missingMax)], Math.ceil(missingMax / mebibyte)];
     const text = `the disk of node ${node} lacks at least ${size} MiB, because files leave a reserve: remove files, or free space there`;
     throw new ClusterError('disk-full', text);
   }
 
-  async #ask<Answer>(
+  async #callDisk<Result>(
     node: string,
-    question: (disk: Pick<DiskClaims, 'claim' | 'release'>) => Promise<Answer>,
-  ): Promise<Answer | undefined> {
+    operation: (disk: Pick<DiskClaims, 'claim' | 'release'>) => Promise<Result>,
+  ): Promise<Result | undefined> {
     const { self, claims, rpc, clock, logger } = this.#parts;
-    const [client, options] = [rpc.client(fileSpaceContract), { node, timeoutMs: answerMs }];
+    const [client, options] = [rpc.client(fileSpaceContract), { node, timeoutMs }];
     const remote = {
-      claim: (wish: SpaceRequest) => client.claim(wish, options),
+      claim: (request: SpaceRequest) => client.claim(request, options),
       release: (id: string) => client.release(id, options),
     };
     try {
       // Detach from the current call, because a release must outlive the call that wrote the parts.
-      const asking = outsideCalls(() => question(node === self ? claims : remote));
-      return await within(clock, answerMs, asking, `the disk of node ${node} does not answer`);
+      const pending = outsideCalls(() => operation(node === self ? claims : remote));
+      return await within(clock, timeoutMs, pending, `the disk of node ${node} does not answer`);
     } catch (error) {
       logger.debug('the space for files on a node is not known', { node, error });
       return undefined;

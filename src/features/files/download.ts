@@ -3,7 +3,7 @@ import { read } from '../../config/read.js';
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger, checkOptionNames } from '../../base/option-checks.js';
 import type { GetFileOptions } from './api.js';
-import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
+import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.js';
 import { sha256Field } from './inputs.js';
 import { callBytesMax, wires } from './wires.js';
 
@@ -21,28 +21,29 @@ export async function* download(
   checkOptionNames(options, optionNames, 'get');
   const { offset: start = 0, length = Number.MAX_SAFE_INTEGER } = options;
   checkInteger('length', length, 0, Number.MAX_SAFE_INTEGER);
-  const wanted = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
-  const { size, sha256 } = await persistBriefly(caller, wires.info, { name });
-  if (sha256 !== (wanted ?? sha256)) throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);
+  const expected = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
+  const { size, sha256 } = await callWithDeadline(caller, wires.info, { name });
+  if (sha256 !== (expected ?? sha256))
+    throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);
   checkInteger('offset', start, 0, size);
   const end = Math.min(size, start + length);
   const hash = start === 0 && end === size ? createHash('sha256') : undefined;
-  const ask = (offset: number): Promise<Uint8Array> | undefined => {
+  const fetchFrom = (offset: number): Promise<Uint8Array> | undefined => {
     if (offset >= end) return undefined;
     const range = { offset, length: Math.min(end - offset, callBytesMax - (offset % callBytesMax)) };
-    const coming = persist(caller, wires.read, { name, sha256, ...range });
+    const pending = callWithRetry(caller, wires.read, { name, sha256, ...range });
     // Avoid an unhandled rejection if the reader stops early and never awaits this.
-    void Promise.allSettled([coming]);
-    return coming;
+    void Promise.allSettled([pending]);
+    return pending;
   };
-  for (let offset = start, coming = ask(start); coming !== undefined;) {
-    const bytes = await coming;
+  for (let offset = start, pending = fetchFrom(start); pending !== undefined;) {
+    const bytes = await pending;
     offset += bytes.length;
     hash?.update(bytes);
     if (bytes.length === 0 || (offset === end && hash !== undefined && hash.digest('hex') !== sha256)) {
       throw new ClusterError('damaged', `the bytes of file ${name} do not have its SHA-256: put it again`);
     }
-    coming = ask(offset);
+    pending = fetchFrom(offset);
     yield bytes;
   }
 }

@@ -47,7 +47,7 @@ async function adapt(host: FeatureHost, order: Order, value: unknown): Promise<A
   try {
     ({ name } = await (await host.use(filesRef)).contents.open(order.ticket, 'hub'));
   } catch (error) {
-    if (foreignCodes.has(readField(error, 'code'))) return { value, adaptResponse: (answer) => answer };
+    if (foreignCodes.has(readField(error, 'code'))) return { value, adaptResponse: (reply) => reply };
     throw error;
   }
   const url = findFileUrl(host.clusterParts.rpc, order.ticket, name);
@@ -55,8 +55,7 @@ async function adapt(host: FeatureHost, order: Order, value: unknown): Promise<A
   return {
     value: typeof value === 'string' ? (url ?? value) : { ...Object.fromEntries(rest), ...(url && { url }) },
     // Restore the original URL in the reply: Tasmota echoes it, and the hub compares it with its own.
-    adaptResponse: (answer) =>
-      url === undefined || order.url === undefined ? answer : replace(answer, url, order.url),
+    adaptResponse: (reply) => (url === undefined || order.url === undefined ? reply : replace(reply, url, order.url)),
   };
 }
 

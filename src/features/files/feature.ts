@@ -9,11 +9,11 @@ import { devices } from '../devices/feature.js';
 import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.js';
 import { edge } from '../edge/feature.js';
 import { adaptOrder } from './edge-orders.js';
-import { streamMark } from './file-names.js';
+import { fileStreamPrefix } from './file-names.js';
 import { createFilesClient } from './files-client.js';
 import { filesRef } from './files-ref.js';
 import type { FilesHostOptions } from './options.js';
-import { fileSpaceContract, filesContract, hubCopiesContract } from './wires.js';
+import { fileSpaceContract, filesContract, hubCacheContract } from './wires.js';
 
 type FilesHost = FeatureHost<FilesHostOptions>;
 
@@ -32,7 +32,7 @@ export const files = defineFeature({
   ],
   api: createFilesClient,
   onJoined: async (host: FilesHost) => {
-    if (host.options.edge !== undefined) serveHubCopies(host);
+    if (host.options.edge !== undefined) serveHubCache(host);
     if (host.storage !== undefined) host.api(registry).whenPresent(() => serveStore(host));
     const { listen, url } = host.options.files ?? {};
     if (listen !== undefined || url !== undefined) await host.use(filesRef);
@@ -57,10 +57,10 @@ function serveSpace(host: FilesHost): void {
   host.clusterParts.rpc.register(fileSpaceContract, handlers, { id: 'node' });
 }
 
-function serveHubCopies(host: FilesHost): void {
+function serveHubCache(host: FilesHost): void {
   const { rpc } = host.clusterParts;
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
-  rpc.register(hubCopiesContract, createLazyMethods(load, ['open', 'part']), { id: 'node' });
+  rpc.register(hubCacheContract, createLazyMethods(load, ['open', 'part']), { id: 'node' });
   if (host.storage !== undefined) serveSpace(host);
   hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
 }
@@ -77,7 +77,7 @@ function startWithFirstFile(host: FilesHost): void {
     });
   };
   const unlisten = host.clusterParts.streamTable.listen((change) => {
-    if (change.kind === 'set' && change.key.startsWith(streamMark)) start();
+    if (change.kind === 'set' && change.key.startsWith(fileStreamPrefix)) start();
   });
-  if ([...(host.find(streams)?.directory.names() ?? [])].some((name) => name.startsWith(streamMark))) start();
+  if ([...(host.find(streams)?.directory.names() ?? [])].some((name) => name.startsWith(fileStreamPrefix))) start();
 }

@@ -1,7 +1,7 @@
 import { toOwnName } from '../../base/tenant-names.js';
 
 /** Name prefix of all streams that hold file contents. Logins cannot access them (see `isFileStream`). */
-export const streamMark = 'scalebus-file';
+export const fileStreamPrefix = 'scalebus-file';
 
 /** Returns the last segment of a file name, with which a signed URL ends. */
 export function toBaseName(name: string): string {

@@ -10,16 +10,16 @@ import { findTenant } from '../../base/tenant-names.js';
 import { every } from '../../base/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { FileInfo, SignedFile } from './api.js';
-import { type Catalog, noUpload, type Pending, type StoredFile, untilCommitted } from './catalog.js';
-import { ContentStream, contentStreamStart } from './content-stream.js';
+import { type Catalog, noUploadError, type Pending, type StoredFile, untilCommitted } from './catalog.js';
+import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import type { DiskReserve } from './disk-reserve.js';
 import { toBaseName } from './file-names.js';
 import { findFileUrl } from './file-url.js';
-import { canPass } from './files-caller.js';
+import { isRetryable } from './files-caller.js';
 import { inputs } from './inputs.js';
 import { Lanes } from './lanes.js';
 import type { Sweeper } from './sweeper.js';
-import { createTicket } from './tickets.js';
+import { createSignedToken } from './tickets.js';
 import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type UploadEnd } from './wires.js';
 
 export interface FileStoreParts {
@@ -34,7 +34,7 @@ export interface FileStoreParts {
 }
 
 /** Time after which an upload without activity is deleted: for a normal upload, and for a resumable one. */
-const [silenceMs, resumableMs] = [60_000, 3_600_000];
+const [idleUploadMs, idleResumableMs] = [60_000, 3_600_000];
 /** Interval at which the activity of an upload is recorded in the catalog. */
 const touchMs = 10_000;
 
@@ -97,7 +97,7 @@ export class FileStore {
       const { seal } = await this.#streamOf(file.content).readEnd();
       if (seal === undefined) throw new ClusterError('damaged', `the end of file ${name} is lost: put it again`);
       const expiresMs = 1000 * Math.ceil((clock.wallMs() + expiresInMs) / 1000);
-      const ticket = createTicket(secrets, file.content, seal.key, expiresMs);
+      const ticket = createSignedToken(secrets, file.content, seal.key, expiresMs);
       const url = findFileUrl(rpc, ticket, name);
       return { ...toInfo(file), ticket, ...(url !== undefined && { url }), expiresMs };
     });
@@ -115,11 +115,11 @@ export class FileStore {
     const { name, size, sha256, resume = false } = read(inputs.begin, given);
     if (resume && sha256 === undefined) throw optionError('sha256', 'give it with resume', sha256);
     const { catalog, sweeper, reserve, streams, clock } = this.#parts;
-    const keepMs = resume ? resumableMs : silenceMs;
-    const wish = { name, sha256, keepMs, size: size ?? 0, hasSize: size !== undefined, touchedMs: clock.wallMs() };
+    const keepMs = resume ? idleResumableMs : idleUploadMs;
+    const request = { name, sha256, keepMs, size: size ?? 0, hasSize: size !== undefined, touchedMs: clock.wallMs() };
     sweeper.wake();
     const upload = await catalog.open(
-      wish,
+      request,
       (other) => resume && other.keepMs === keepMs && other.name === name && other.sha256 === sha256,
     );
     const stream = this.#streamOf(upload.content);
@@ -130,7 +130,7 @@ export class FileStore {
       return { upload: upload.content, offset };
     };
     // Discard a non-resumable upload on any error, because nobody can continue it without its id.
-    return this.#orDiscard(upload, create, (error) => resume && canPass(error));
+    return this.#orDiscard(upload, create, (error) => resume && isRetryable(error));
   }
 
   async write(given: unknown): Promise<{ readonly offset: number }> {
@@ -177,14 +177,14 @@ export class FileStore {
       const upload = await this.#findUpload(sent);
       const old = await catalog.findFile(sent.name);
       if (old?.upload === sent.upload) return toInfo(old);
-      if (upload === undefined) throw noUpload(sent.name);
+      if (upload === undefined) throw noUploadError(sent.name);
       sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
       // Keep the old content if the same bytes are put again, so that its signed URLs stay valid.
-      const { content } = old?.sha256 === sha256 && (await this.#isSound(old)) ? old : upload;
+      const { content } = old?.sha256 === sha256 && (await this.#isIntact(old)) ? old : upload;
       const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
       const touched = await this.#findUpload(sent);
       const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
-      for (const waste of left ?? []) await sweeper.discard(waste);
+      for (const garbage of left ?? []) await sweeper.discard(garbage);
       return left && file;
     });
   }
@@ -193,11 +193,11 @@ export class FileStore {
   async #seal(upload: Pending, sent: UploadEnd): Promise<string> {
     const stream = this.#streamOf(upload.content);
     const { parts, size, sha256, seal } = await stream.measure();
-    for (const wanted of [sent.size, ...(upload.hasSize === true ? [upload.size] : [])]) {
-      if (size !== wanted) throw wrongContent(`it has ${size} bytes, not ${wanted}`);
+    for (const expected of [sent.size, ...(upload.hasSize === true ? [upload.size] : [])]) {
+      if (size !== expected) throw wrongContent(`it has ${size} bytes, not ${expected}`);
     }
-    for (const wanted of [sent.sha256, upload.sha256]) {
-      if (sha256 !== (wanted ?? sha256)) throw wrongContent(`its SHA-256 is ${sha256}, not ${wanted}`);
+    for (const expected of [sent.sha256, upload.sha256]) {
+      if (sha256 !== (expected ?? sha256)) throw wrongContent(`its SHA-256 is ${sha256}, not ${expected}`);
     }
     const key = this.#parts.secrets.randomBytes(32);
     const owner = withoutUndefined({ tenant: findTenant(upload.name) });
@@ -207,7 +207,7 @@ export class FileStore {
     return sha256;
   }
 
-  async #isSound({ name, content, sha256 }: StoredFile): Promise<boolean> {
+  async #isIntact({ name, content, sha256 }: StoredFile): Promise<boolean> {
     try {
       const found = await this.#streamOf(content).measure();
       return found.sha256 === sha256 && found.seal !== undefined;
@@ -224,7 +224,7 @@ export class FileStore {
 
   async #touch(named: NamedUpload): Promise<Pending> {
     const upload = await this.#findUpload(named);
-    if (upload === undefined) throw noUpload(named.name);
+    if (upload === undefined) throw noUploadError(named.name);
     const wallMs = this.#parts.clock.wallMs();
     if (Math.abs(wallMs - (upload.touchedMs ?? 0)) >= touchMs) await this.#parts.catalog.touch(upload, wallMs);
     return upload;
@@ -237,12 +237,16 @@ export class FileStore {
     });
   }
 
-  /** Runs `work`, and discards the upload if it fails with an error for which `goesOn` is false. */
-  async #orDiscard<Result>({ name, content }: Pending, work: () => Promise<Result>, goesOn = canPass): Promise<Result> {
+  /** Runs `work`, and discards the upload if it fails with an error for which `canContinue` is false. */
+  async #orDiscard<Result>(
+    { name, content }: Pending,
+    work: () => Promise<Result>,
+    canContinue = isRetryable,
+  ): Promise<Result> {
     try {
       return await work();
     } catch (cause) {
-      if (goesOn(cause) || readField(cause, 'code') === 'stopped') throw cause;
+      if (canContinue(cause) || readField(cause, 'code') === 'stopped') throw cause;
       await this.#discard({ name, upload: content }).catch((error: unknown) =>
         this.#parts.logger.debug('a failed upload stays until it is idle', { file: name, error }),
       );
@@ -283,7 +287,7 @@ export class FileStore {
   }
 
   #streamOf(content: string): ContentStream {
-    return new ContentStream(this.#parts.streams, contentStreamStart + content);
+    return new ContentStream(this.#parts.streams, contentStreamPrefix + content);
   }
 }
 

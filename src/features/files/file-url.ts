@@ -14,7 +14,7 @@ export const fileUrlContract = defineService('scalebus.file-port', {
  * port.
  */
 export function findFileUrl(rpc: Pick<RpcApi, 'instances'>, ticket: string, name: string): string | undefined {
-  const starts = rpc.instances(fileUrlContract.name).flatMap(({ tags }) => tags['url'] ?? []);
-  const start = starts[findRendezvous(ticket, starts)];
-  return start === undefined ? undefined : `${start}/${ticket}/${toBaseName(name)}`;
+  const baseUrls = rpc.instances(fileUrlContract.name).flatMap(({ tags }) => tags['url'] ?? []);
+  const baseUrl = baseUrls[findRendezvous(ticket, baseUrls)];
+  return baseUrl === undefined ? undefined : `${baseUrl}/${ticket}/${toBaseName(name)}`;
 }

@@ -20,17 +20,17 @@ export interface FilesCaller {
 }
 
 /** Time for which calls are retried. It is longer than a failover of a stream and of the registry. */
-const patienceMs = 30_000;
-const once = { [retriedByCaller]: canPass };
+const retryWindowMs = 30_000;
+const once = { [retriedByCaller]: isRetryable };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
 /** Whether the same call may succeed later. */
-export function canPass(error: unknown): boolean {
+export function isRetryable(error: unknown): boolean {
   return readField(error, 'details') !== 'absent' && isTransient(error);
 }
 
 /** Retries idempotent work through a failover: until `endMs`, or for 30 s after the first failure. */
-export function repeatWhileAway<Result>(
+export function retryThroughFailover<Result>(
   { clock, signal, onRetry }: Pick<FilesCaller, 'clock' | 'signal' | 'onRetry'>,
   work: () => Promise<Result>,
   endMs?: number,
@@ -40,8 +40,8 @@ export function repeatWhileAway<Result>(
     budget: 'files',
     pause: backoff,
     isIdempotent: true,
-    untilMs: () => (untilMs ??= clock.now() + patienceMs),
-    classify: (error) => (canPass(error) ? 'unknown' : 'final'),
+    untilMs: () => (untilMs ??= clock.now() + retryWindowMs),
+    classify: (error) => (isRetryable(error) ? 'unknown' : 'final'),
     onRetry,
   };
   return retry(clock, plan, () => {
@@ -52,28 +52,30 @@ export function repeatWhileAway<Result>(
   });
 }
 
-/** Calls a method, and retries it with `repeatWhileAway`. */
-export function persist<W extends Wire>(
+/** Calls a method, and retries it with `retryThroughFailover`. */
+export function callWithRetry<W extends Wire>(
   caller: FilesCaller,
   wire: W,
   input: WireInput<W>,
   timeoutMs = 60_000,
 ): Promise<WireOutput<W>> {
   const { signal } = caller;
-  return repeatWhileAway(caller, () => caller.call(wire, input, { ...once, timeoutMs, ...(signal && { signal }) }));
+  return retryThroughFailover(caller, () =>
+    caller.call(wire, input, { ...once, timeoutMs, ...(signal && { signal }) }),
+  );
 }
 
 /**
- * Like `persist`, for a method that transfers no file bytes. All attempts together may take 30 s, after which it
+ * Like `callWithRetry`, for a method that transfers no file bytes. All attempts together may take 30 s, after which it
  * rejects with the last error.
  */
-export function persistBriefly<W extends Wire>(
+export function callWithDeadline<W extends Wire>(
   caller: FilesCaller,
   wire: W,
   input: WireInput<W>,
 ): Promise<WireOutput<W>> {
   const { clock, signal } = caller;
-  const endMs = clock.now() + patienceMs;
+  const endMs = clock.now() + retryWindowMs;
   let failure: unknown = new ClusterError(
     'deadline-exceeded',
     'the store of files has not answered in 30 s: see scalebus status',
@@ -81,13 +83,13 @@ export function persistBriefly<W extends Wire>(
   const attempt = async (): Promise<WireOutput<W>> => {
     if (clock.now() >= endMs) throw failure;
     // The call's own timeout is later than `endMs`, so that it does not hide the real cause.
-    const answer = caller.call(wire, input, { ...once, timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
-    if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([answer])))) throw failure;
-    return answer;
+    const response = caller.call(wire, input, { ...once, timeoutMs: 2 * retryWindowMs, ...(signal && { signal }) });
+    if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([response])))) throw failure;
+    return response;
   };
   const onRetry = (error: unknown): void => {
     failure = error;
     caller.onRetry?.(error);
   };
-  return repeatWhileAway({ clock, signal, onRetry }, attempt, endMs);
+  return retryThroughFailover({ clock, signal, onRetry }, attempt, endMs);
 }

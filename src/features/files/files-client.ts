@@ -4,7 +4,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { Files } from './api.js';
-import { type FilesCaller, persistBriefly } from './files-caller.js';
+import { type FilesCaller, callWithDeadline } from './files-caller.js';
 import { filesRef, type RunningFiles } from './files-ref.js';
 import { filesService, wires } from './wires.js';
 
@@ -31,9 +31,9 @@ export function createFilesClient(node: FeatureHost): Files {
       checkObject('options', 'give an object such as { offset }', options);
       yield* (await load()).download(caller(options.signal), name, options);
     },
-    list: async (prefix) => persistBriefly(caller(), wires.list, withoutUndefined({ prefix })),
-    info: async (name) => persistBriefly(caller(), wires.info, { name }),
+    list: async (prefix) => callWithDeadline(caller(), wires.list, withoutUndefined({ prefix })),
+    info: async (name) => callWithDeadline(caller(), wires.info, { name }),
     remove: (name) => call(wires.remove, { name }, { timeoutMs: 60_000 }),
-    sign: async (name, options) => persistBriefly(caller(), wires.sign, { ...options, name }),
+    sign: async (name, options) => callWithDeadline(caller(), wires.sign, { ...options, name }),
   };
 }

@@ -3,7 +3,7 @@ import type { Files } from './api.js';
 import type { DiskClaims } from './disk-claims.js';
 import type { download } from './download.js';
 import type { FileStore } from './file-store.js';
-import type { HubCopies } from './hub-copies.js';
+import type { HubCache } from './hub-copies.js';
 import type { SignedContents } from './signed-contents.js';
 import type { upload } from './upload.js';
 import type { Catalog } from './catalog.js';
@@ -17,7 +17,7 @@ export interface RunningFiles {
   readonly claims: DiskClaims;
   readonly contents: SignedContents;
   /** Cache of the hub's files. Only edge nodes have it. */
-  readonly copies: HubCopies | undefined;
+  readonly copies: HubCache | undefined;
   readonly upload: typeof upload;
   readonly download: typeof download;
   stop(): Promise<void>;

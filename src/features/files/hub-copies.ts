@@ -12,15 +12,15 @@ import { sleep, waitUntil } from '../../base/time/waiting.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { HubAccess } from '../edge/api/hub-files.js';
-import { hubCopyStreamStart } from './api/hub-copy-streams.js';
+import { hubCacheStreamPrefix } from './api/hub-copy-streams.js';
 import { ContentStream } from './content-stream.js';
 import type { DiskReserve } from './disk-reserve.js';
-import { canPass } from './files-caller.js';
+import { isRetryable } from './files-caller.js';
 import { Lanes } from './lanes.js';
-import { checkTicket, createTicket, noContent, readTicket } from './tickets.js';
+import { verifySignedToken, createSignedToken, noContentError, parseSignedToken } from './tickets.js';
 import { partBytes, type Seal } from './wires.js';
 
-export interface HubCopiesParts {
+export interface HubCacheParts {
   readonly self: string;
   readonly streams: NodeStreams;
   readonly hub: () => NonNullable<HubAccess['files']>;
@@ -32,7 +32,7 @@ export interface HubCopiesParts {
 }
 
 /** One cached file content. */
-interface Copy {
+interface CacheEntry {
   readonly content: string;
   readonly stream: ContentStream;
   readonly end: AbortController;
@@ -49,14 +49,14 @@ interface Copy {
   usedAtMs: number;
 }
 
-const copiesMax = 100;
+const entriesMax = 100;
 const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
 /** Time for which a device waits for a part, and the delay between two attempts to fetch it. */
-const [partMs, retryMs] = [60_000, 2000];
+const [partTimeoutMs, retryMs] = [60_000, 2000];
 /** Time for which a content that could not be stored is not fetched again. */
 const refusalMs = 60_000;
 /** Maximum number of tokens of unknown contents that wait to be checked at the hub: for one requester, and in total. */
-const [askerQuestionsMax, questionsMax] = [1000, 10_000];
+const [requesterLookupsMax, lookupsMax] = [1000, 10_000];
 
 /**
  * On-disk cache of the hub's files on one edge node, so that a file crosses the link once however many devices download
@@ -71,36 +71,36 @@ const [askerQuestionsMax, questionsMax] = [1000, 10_000];
  * - `fetching`: downloading. It resumes after a lost link while a device waits.
  * - `complete`: all parts are stored, and the hash is verified.
  *
- * The last part is never served before the hash is verified. The cache is limited by `bytesMax` and `copiesMax`, and
+ * The last part is never served before the hash is verified. The cache is limited by `bytesMax` and `entriesMax`, and
  * evicts the least recently used entries.
  */
-export class HubCopies {
-  readonly #parts: HubCopiesParts;
-  readonly #copies = new Map<string, Copy>();
+export class HubCache {
+  readonly #parts: HubCacheParts;
+  readonly #entries = new Map<string, CacheEntry>();
   /** Recent permanent download errors by content id. */
-  readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(copiesMax);
-  readonly #inTurn = createFairSerializer();
+  readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(entriesMax);
+  readonly #serialize = createFairSerializer();
   readonly #reads = new Lanes(4);
   /** Number of queued seal requests by requester. */
-  readonly #questions = new Map<string, number>();
-  #questionCount = 0;
+  readonly #lookups = new Map<string, number>();
+  #lookupCount = 0;
   #stopRounds: CancelTimer | undefined;
 
-  constructor(parts: HubCopiesParts) {
+  constructor(parts: HubCacheParts) {
     this.#parts = parts;
   }
 
   /** Loads the entries from before a restart. */
   async start(): Promise<void> {
     const { streams, clock, logger } = this.#parts;
-    for (const name of streams.local?.names().filter((one) => one.startsWith(hubCopyStreamStart)) ?? []) {
-      const copy = this.#add(name.split('.')[1] ?? '', name);
+    for (const name of streams.local?.names().filter((one) => one.startsWith(hubCacheStreamPrefix)) ?? []) {
+      const entry = this.#add(name.split('.')[1] ?? '', name);
       try {
-        const { size, parts, seal } = await copy.stream.readEnd();
-        Object.assign(copy, { size }, seal && { seal, ready: parts, state: 'complete' });
+        const { size, parts, seal } = await entry.stream.readEnd();
+        Object.assign(entry, { size }, seal && { seal, ready: parts, state: 'complete' });
       } catch (error) {
         logger.warn('the copy of a file of the hub cannot be read, and is deleted', { stream: name, error });
-        await this.#drop(copy);
+        await this.#drop(entry);
       }
     }
     this.#stopRounds = every(clock, roundMs, () => void this.#tidy());
@@ -108,41 +108,42 @@ export class HubCopies {
 
   stop(): void {
     this.#stopRounds?.();
-    for (const copy of this.#copies.values()) end(copy, new ClusterError('unavailable', 'this node of the edge stops'));
+    for (const entry of this.#entries.values())
+      end(entry, new ClusterError('unavailable', 'this node of the edge stops'));
   }
 
   async open({ ticket: text, asker }: { readonly ticket: string; readonly asker: string }): Promise<Seal> {
     const { secrets, clock } = this.#parts;
-    const ticket = readTicket(text);
-    const seal = this.#copies.get(ticket.content)?.seal ?? (await this.#askInTurn(ticket.content, text, asker));
-    checkTicket(secrets, ticket, seal.key, majorityMs(clock));
+    const ticket = parseSignedToken(text);
+    const seal = this.#entries.get(ticket.content)?.seal ?? (await this.#fetchSeal(ticket.content, text, asker));
+    verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
     this.#use(ticket.content);
     return seal;
   }
 
   async part({ content, index }: { readonly content: string; readonly index: number }): Promise<Uint8Array> {
-    const copy = this.#use(content);
-    const { signal } = copy.end;
-    const isSettled = (): boolean => index < copy.ready || signal.aborted;
-    if (copy.state === 'resting') void this.#fetch(copy);
-    if (!(await waitUntil(this.#parts.clock, partMs, isSettled, (done) => copy.changes.add(done)))) {
+    const entry = this.#use(content);
+    const { signal } = entry.end;
+    const isSettled = (): boolean => index < entry.ready || signal.aborted;
+    if (entry.state === 'resting') void this.#fetch(entry);
+    if (!(await waitUntil(this.#parts.clock, partTimeoutMs, isSettled, (done) => entry.changes.add(done)))) {
       throw new ClusterError('unavailable', 'the hub has not sent this part of the file yet: try again');
     }
     signal.throwIfAborted();
     try {
-      return await this.#reads.run(content, () => copy.stream.readPart(index));
+      return await this.#reads.run(content, () => entry.stream.readPart(index));
     } catch (error) {
       // Drop the entry, so that the next request fetches it again.
-      if (!canPass(error)) await this.#drop(copy);
+      if (!isRetryable(error)) await this.#drop(entry);
       throw error;
     }
   }
 
-  #use(content: string): Copy {
-    const copy = this.#copies.get(content);
-    if (copy === undefined) throw this.#findRefusal(content) ?? noContent();
-    copy.usedAtMs = this.#parts.clock.now();
-    return copy;
+  #use(content: string): CacheEntry {
+    const entry = this.#entries.get(content);
+    if (entry === undefined) throw this.#findRefusal(content) ?? noContentError();
+    entry.usedAtMs = this.#parts.clock.now();
+    return entry;
   }
 
   #findRefusal(content: string): ClusterError | undefined {
@@ -155,46 +156,49 @@ export class HubCopies {
    * Fetches the seal of an unknown content. Only one request crosses the link at a time, with fair scheduling, so
    * invalid tokens cannot saturate the link, and delay a valid one from another requester by only one round trip.
    */
-  async #askInTurn(content: string, ticket: string, asker: string): Promise<Seal> {
-    const own = this.#questions.get(asker) ?? 0;
+  async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
+    const own = this.#lookups.get(requester) ?? 0;
     if (
-      own >= askerQuestionsMax ||
-      (own > 0 && this.#questionCount >= questionsMax / 2) ||
-      this.#questionCount >= questionsMax
+      own >= requesterLookupsMax ||
+      (own > 0 && this.#lookupCount >= lookupsMax / 2) ||
+      this.#lookupCount >= lookupsMax
     ) {
       throw new ClusterError('overloaded', 'too many unknown tickets wait for the hub: try again');
     }
-    this.#count(asker, 1);
+    this.#count(requester, 1);
     try {
-      return await this.#inTurn(asker, async () => this.#copies.get(content)?.seal ?? this.#admit(content, ticket));
+      return await this.#serialize(
+        requester,
+        async () => this.#entries.get(content)?.seal ?? this.#admit(content, ticket),
+      );
     } finally {
-      this.#count(asker, -1);
+      this.#count(requester, -1);
     }
   }
 
-  #count(asker: string, change: number): void {
-    const count = (this.#questions.get(asker) ?? 0) + change;
-    this.#questionCount += change;
-    if (count === 0) this.#questions.delete(asker);
-    else this.#questions.set(asker, count);
+  #count(requester: string, change: number): void {
+    const count = (this.#lookups.get(requester) ?? 0) + change;
+    this.#lookupCount += change;
+    if (count === 0) this.#lookups.delete(requester);
+    else this.#lookups.set(requester, count);
   }
 
   async #admit(content: string, ticket: string): Promise<Seal> {
     const refusal = this.#findRefusal(content);
     if (refusal !== undefined) throw refusal;
     const seal = await this.#parts.hub().describe(ticket);
-    if (!this.#copies.has(content)) {
+    if (!this.#entries.has(content)) {
       await this.#makeSpace(seal);
       await this.#parts.reserve.check(seal.size);
     }
-    const name = `${hubCopyStreamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
-    Object.assign(this.#copies.get(content) ?? this.#add(content, name), { seal, size: seal.size });
+    const name = `${hubCacheStreamPrefix}${content}.${hashText(this.#parts.self) >>> 0}`;
+    Object.assign(this.#entries.get(content) ?? this.#add(content, name), { seal, size: seal.size });
     return seal;
   }
 
-  #add(content: string, name: string): Copy {
+  #add(content: string, name: string): CacheEntry {
     const { streams, clock } = this.#parts;
-    const copy: Copy = {
+    const entry: CacheEntry = {
       content,
       stream: new ContentStream(streams, name),
       end: new AbortController(),
@@ -205,17 +209,17 @@ export class HubCopies {
       state: 'resting',
       usedAtMs: clock.now(),
     };
-    this.#copies.set(content, copy);
-    return copy;
+    this.#entries.set(content, entry);
+    return entry;
   }
 
   /** Evicts the least recently used entries. Those in use stay, or two files would evict each other repeatedly. */
   async #makeSpace({ name, size }: Seal): Promise<void> {
     const { bytesMax, clock } = this.#parts;
-    const copies = [...this.#copies.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
-    while (copies.length >= copiesMax || copies.reduce((sum, copy) => sum + copy.size, size) > bytesMax) {
-      const oldest = copies.shift();
-      if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partMs) {
+    const entries = [...this.#entries.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
+    while (entries.length >= entriesMax || entries.reduce((sum, entry) => sum + entry.size, size) > bytesMax) {
+      const oldest = entries.shift();
+      if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partTimeoutMs) {
         const text = `the edge has no space for file ${name} of its hub: raise the option files.hubMax`;
         throw new ClusterError(size > bytesMax ? 'too-large' : 'overloaded', text);
       }
@@ -224,83 +228,84 @@ export class HubCopies {
   }
 
   /** Downloads a content. Resumes after a lost link for as long as a device waits. */
-  async #fetch(copy: Copy): Promise<void> {
+  async #fetch(entry: CacheEntry): Promise<void> {
     const { clock, logger } = this.#parts;
-    copy.state = 'fetching';
-    const hasEnded = (): boolean => copy.end.signal.aborted;
-    while (copy.seal !== undefined && !hasEnded() && clock.now() - copy.usedAtMs <= partMs) {
+    entry.state = 'fetching';
+    const hasEnded = (): boolean => entry.end.signal.aborted;
+    while (entry.seal !== undefined && !hasEnded() && clock.now() - entry.usedAtMs <= partTimeoutMs) {
       try {
-        return await this.#transfer(copy, copy.seal);
+        return await this.#transfer(entry, entry.seal);
       } catch (error) {
         if (hasEnded()) return;
-        if (canPass(error)) {
-          logger.debug('the transfer of a file from the hub was interrupted', { file: copy.seal.name, error });
+        if (isRetryable(error)) {
+          logger.debug('the transfer of a file from the hub was interrupted', { file: entry.seal.name, error });
           await sleep(clock, retryPauseMs(clock, { budget: 'files', pause: retryMs }, error));
         } else {
-          logger.warn('a file of the hub could not be fetched', { file: copy.seal.name, error });
-          this.#refusals.set(copy.content, { error, untilMs: clock.now() + refusalMs });
-          await this.#drop(copy, error);
+          logger.warn('a file of the hub could not be fetched', { file: entry.seal.name, error });
+          this.#refusals.set(entry.content, { error, untilMs: clock.now() + refusalMs });
+          await this.#drop(entry, error);
         }
       }
     }
-    copy.state = 'resting';
+    entry.state = 'resting';
   }
 
-  async #transfer(copy: Copy, seal: Seal): Promise<void> {
-    const { stream, changes } = copy;
+  async #transfer(entry: CacheEntry, seal: Seal): Promise<void> {
+    const { stream, changes } = entry;
     const count = Math.ceil(seal.size / partBytes);
-    const show = (ready: number): void => {
-      copy.ready = ready;
+    const setReady = (ready: number): void => {
+      entry.ready = ready;
       changes.tell(undefined);
     };
     await stream.create({ copies: 1 });
     let from = Math.min(count, await stream.countRecords());
-    show(Math.min(from, count - 1));
-    const wanted = { ticket: this.#createTicket(copy, seal), from };
-    for await (const part of from < count ? this.#parts.hub().read(wanted, copy.end.signal) : []) {
+    setReady(Math.min(from, count - 1));
+    const request = { ticket: this.#createToken(entry, seal), from };
+    for await (const part of from < count ? this.#parts.hub().read(request, entry.end.signal) : []) {
       await this.#parts.reserve.append(stream, from, [part]);
       from += 1;
-      show(Math.min(from, count - 1));
+      setReady(Math.min(from, count - 1));
     }
     if ((await stream.measure()).sha256 !== seal.sha256) {
       throw new ClusterError('damaged', `file ${seal.name} has come from the hub with another SHA-256`);
     }
     await stream.append(count, [seal]);
-    copy.state = 'complete';
-    show(count);
+    entry.state = 'complete';
+    setReady(count);
   }
 
-  #createTicket({ content }: Copy, { key }: Seal): string {
-    return createTicket(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
+  #createToken({ content }: CacheEntry, { key }: Seal): string {
+    return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
   }
 
   /** Deletes the unused entries, and those in use whose file the hub has replaced or removed. */
   async #tidy(): Promise<void> {
     const { clock, logger } = this.#parts;
-    for (const copy of this.#copies.values()) {
-      const idleMs = clock.now() - copy.usedAtMs;
+    for (const entry of this.#entries.values()) {
+      const idleMs = clock.now() - entry.usedAtMs;
       try {
-        if (idleMs >= unusedMs) await this.#drop(copy);
-        else if (idleMs <= roundMs && copy.seal) await this.#parts.hub().describe(this.#createTicket(copy, copy.seal));
+        if (idleMs >= unusedMs) await this.#drop(entry);
+        else if (idleMs <= roundMs && entry.seal)
+          await this.#parts.hub().describe(this.#createToken(entry, entry.seal));
       } catch (error) {
-        if (readField(error, 'code') === 'not-found') await this.#drop(copy);
+        if (readField(error, 'code') === 'not-found') await this.#drop(entry);
         else logger.debug('the hub did not say whether it still has a file', { error });
       }
     }
   }
 
-  async #drop(copy: Copy, why: unknown = noContent()): Promise<void> {
-    if (this.#copies.get(copy.content) !== copy) return;
-    this.#copies.delete(copy.content);
-    end(copy, why);
-    await copy.stream.remove().catch((error: unknown) => {
+  async #drop(entry: CacheEntry, why: unknown = noContentError()): Promise<void> {
+    if (this.#entries.get(entry.content) !== entry) return;
+    this.#entries.delete(entry.content);
+    end(entry, why);
+    await entry.stream.remove().catch((error: unknown) => {
       const text = 'the copy of a file of the hub could not be deleted: remove its stream';
-      this.#parts.logger.warn(text, { stream: copy.stream.name, error });
+      this.#parts.logger.warn(text, { stream: entry.stream.name, error });
     });
   }
 }
 
-function end(copy: Copy, why: unknown): void {
-  copy.end.abort(why);
-  copy.changes.tell(undefined);
+function end(entry: CacheEntry, why: unknown): void {
+  entry.end.abort(why);
+  entry.changes.tell(undefined);
 }

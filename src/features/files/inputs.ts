@@ -31,7 +31,7 @@ export const inputs = createInputs(nameField, uploadField);
  * Input schemas of the HTTP endpoints. They accept any name, because a tenant's name is complete only when it reaches
  * the service.
  */
-export const addressInputs = createInputs(anyText, anyText);
+export const endpointInputs = createInputs(anyText, anyText);
 
 function createInputs(nameText: Field<string, string>, uploadText: Field<string, string>) {
   const name = required('the name of the file', nameText);

@@ -6,16 +6,16 @@ import { flag, toggle } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { fileToLine, signedToLines } from './commands/file-lines.js';
-import { addressInputs as inputs, sha256Field } from './inputs.js';
+import { endpointInputs as inputs, sha256Field } from './inputs.js';
 import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.js';
-import { finishMs, wires } from './wires.js';
+import { finishTimeoutMs, wires } from './wires.js';
 
 const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
 const ofFile = { input: toClusterFile, output: findOwnFile };
 const ofName = { input: toClusterFile, output: unchanged };
 /** Call options with a timeout that is longer than a stream failover. */
-const patient = { timeoutMs: 60_000 };
+const longTimeout = { timeoutMs: 60_000 };
 
 /** Management operations on files. */
 export const operations = [
@@ -60,7 +60,7 @@ export const operations = [
     wire: wires.begin,
     tenants: ofName,
     http: 'POST /api/files/begin',
-    answer: (input, { invoke }) => invoke(wires.begin, input, patient),
+    answer: (input, { invoke }) => invoke(wires.begin, input, longTimeout),
     commands: ['file put'],
   }),
   defineOperation({
@@ -71,7 +71,8 @@ export const operations = [
     tenants: ofName,
     http: 'POST /api/files/write',
     audit: false,
-    answer: ({ base64, ...place }, { invoke }) => invoke(wires.write, { ...place, bytes: readBase64(base64) }, patient),
+    answer: ({ base64, ...place }, { invoke }) =>
+      invoke(wires.write, { ...place, bytes: readBase64(base64) }, longTimeout),
     commands: ['file put'],
   }),
   defineOperation({
@@ -81,7 +82,7 @@ export const operations = [
     wire: wires.finish,
     tenants: ofFile,
     http: 'POST /api/files/finish',
-    answer: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishMs }),
+    answer: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishTimeoutMs }),
     commands: ['file put'],
   }),
   defineOperation({

@@ -7,10 +7,10 @@ import { findRendezvous } from '../../base/rendezvous.js';
 import type { Secrets } from '../../base/secrets.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { ContentStream, contentStreamStart } from './content-stream.js';
+import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import { Lanes } from './lanes.js';
-import { checkTicket, noContent, readTicket, type Ticket } from './tickets.js';
-import { hubCopiesContract, partBytes, type Seal } from './wires.js';
+import { verifySignedToken, noContentError, parseSignedToken, type SignedToken } from './tickets.js';
+import { hubCacheContract, partBytes, type Seal } from './wires.js';
 
 /** A file content that was opened with a signed token. It can be read to its end even after the token has expired. */
 export interface OpenContent extends Seal {
@@ -57,22 +57,22 @@ export class SignedContents {
   }
 
   /**
-   * Verifies a token and opens its content. `asker` identifies the requester: an address or a device. Rejects with
+   * Verifies a token and opens its content. `requester` identifies the requester: an address or a device. Rejects with
    * `not-found`, or with `unauthorized` if the token has expired or its tenant is suspended.
    */
-  async open(text: string, asker: string): Promise<OpenContent> {
+  async open(text: string, requester: string): Promise<OpenContent> {
     const { streams, secrets, clock, access } = this.#parts;
-    const ticket = readTicket(text);
-    const stream = new ContentStream(streams, contentStreamStart + ticket.content);
+    const ticket = parseSignedToken(text);
+    const stream = new ContentStream(streams, contentStreamPrefix + ticket.content);
     // This node may have been down while the file was removed.
     await streams.forgetRemoved(stream.name);
-    if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker });
-    const seal = await remember(this.#seals, stream.name, async () => {
+    if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker: requester });
+    const seal = await loadCached(this.#seals, stream.name, async () => {
       const found = (await stream.readEnd().catch(hideStream)).seal;
-      if (found === undefined) throw noContent();
+      if (found === undefined) throw noContentError();
       return found;
     });
-    checkTicket(secrets, ticket, seal.key, majorityMs(clock));
+    verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
     if (seal.tenant !== undefined && access.findTenant(seal.tenant)?.phase !== undefined) {
       throw new ClusterError('unauthorized', 'the tenant of this file is suspended');
     }
@@ -80,7 +80,7 @@ export class SignedContents {
       async check(isNextPart) {
         // Check that the file still exists, because cached parts outlive it.
         if (isNextPart) await streams.forgetRemoved(stream.name);
-        if (!stream.isKnown) throw noContent();
+        if (!stream.isKnown) throw noContentError();
       },
       load: (index) => this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
     });
@@ -104,7 +104,7 @@ export class SignedContents {
       }
       lastIndex = index;
       await check?.(isNextPart);
-      return remember(this.#cached, `${content} ${index}`, () => load(index));
+      return loadCached(this.#cached, `${content} ${index}`, () => load(index));
     };
     const opened = { ...seal, readPart };
     return opened;
@@ -114,13 +114,13 @@ export class SignedContents {
    * Opens a content of the hub. All nodes of an edge use the same node's cache for one content, so it crosses the link
    * once.
    */
-  async #openAtEdge({ content }: Ticket, question: { ticket: string; asker: string }): Promise<OpenContent> {
+  async #openAtEdge({ content }: SignedToken, request: { ticket: string; asker: string }): Promise<OpenContent> {
     const { rpc } = this.#parts;
-    const nodes = rpc.instances(hubCopiesContract.name).map(({ node }) => node);
+    const nodes = rpc.instances(hubCacheContract.name).map(({ node }) => node);
     const node = nodes[findRendezvous(content, nodes)];
-    if (node === undefined) throw noContent();
-    const [client, options] = [rpc.client(hubCopiesContract), { node, timeoutMs: edgeCallMs }];
-    const seal = await client.open(question, options);
+    if (node === undefined) throw noContentError();
+    const [client, options] = [rpc.client(hubCacheContract), { node, timeoutMs: edgeCallMs }];
+    const seal = await client.open(request, options);
     return this.#read(content, seal, { load: (index) => client.part({ content, index }, options) });
   }
 }
@@ -136,7 +136,7 @@ export function slicePart(part: Uint8Array, offset: number, length: number): Uin
 }
 
 /** Loads a value through a cache. Concurrent callers share one load, and failures are not cached. */
-function remember<Value>(
+function loadCached<Value>(
   cache: BoundedMap<string, Promise<Value>>,
   key: string,
   load: () => Promise<Value>,
@@ -149,5 +149,5 @@ function remember<Value>(
 }
 
 function hideStream(error: unknown): never {
-  throw readField(error, 'code') === 'not-found' ? noContent() : error;
+  throw readField(error, 'code') === 'not-found' ? noContentError() : error;
 }

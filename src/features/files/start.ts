@@ -14,7 +14,7 @@ import { FileStore } from './file-store.js';
 import { fileUrlContract } from './file-url.js';
 import type { RunningFiles } from './files-ref.js';
 import { openFilePort } from './http/file-port.js';
-import { HubCopies } from './hub-copies.js';
+import { HubCache } from './hub-copies.js';
 import type { Quotas } from './machine/catalog-rules.js';
 import type { FilesHostOptions } from './options.js';
 import { SignedContents } from './signed-contents.js';
@@ -23,8 +23,8 @@ import { upload } from './upload.js';
 
 type FilesHost = FeatureHost<FilesHostOptions>;
 
-const [usualCountMax, tenantCountMax] = [1000, 100];
-const usualHubBytes = 1024 ** 3;
+const [defaultCountMax, tenantCountMax] = [1000, 100];
+const defaultHubBytes = 1024 ** 3;
 
 /** Starts the file feature, with which a node stores and serves files. */
 export async function start(host: FilesHost): Promise<RunningFiles> {
@@ -45,39 +45,39 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   const sweeper = new Sweeper({ ...shared, catalog, isInCharge });
   const claims = new DiskClaims(clock, host.storage?.readHeadroom);
   const reserve = new DiskReserve({ ...shared, self: host.name, claims });
-  const copies = host.options.edge && createCopies(host, streams, reserve);
-  await copies?.start();
+  const hubCache = host.options.edge && createHubCache(host, streams, reserve);
+  await hubCache?.start();
   return {
     store: new FileStore({ ...shared, catalog, sweeper, reserve }),
     catalog,
     sweeper,
     claims,
     contents,
-    copies,
+    copies: hubCache,
     upload,
     download,
     stop: async () => {
       if (announced) announced.stop();
       sweeper.stop();
-      copies?.stop();
+      hubCache?.stop();
       await port?.close();
     },
   };
 }
 
-function createCopies(host: FilesHost, streams: NodeStreams, reserve: DiskReserve): HubCopies {
+function createHubCache(host: FilesHost, streams: NodeStreams, reserve: DiskReserve): HubCache {
   const { clock, logger, secrets } = host.environment;
   const hub = () => {
     const { files } = hubAccessOf(host);
     if (files === undefined) throw new ClusterError('unavailable', 'this cluster is not connected with a hub now');
     return files;
   };
-  const bytesMax = host.options.files?.hubBytesMax ?? usualHubBytes;
-  return new HubCopies({ self: host.name, streams, hub, bytesMax, reserve, clock, logger, secrets });
+  const bytesMax = host.options.files?.hubBytesMax ?? defaultHubBytes;
+  return new HubCache({ self: host.name, streams, hub, bytesMax, reserve, clock, logger, secrets });
 }
 
 function findQuotas({ options, parts }: FilesHost, name: string): Quotas {
-  const { bytesMax = Infinity, countMax = usualCountMax } = options.files ?? {};
+  const { bytesMax = Infinity, countMax = defaultCountMax } = options.files ?? {};
   const cluster = { bytesMax, countMax };
   const owner = findTenant(name);
   if (owner === undefined) return { cluster, tenant: undefined };

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.js';
 import { every } from '../../base/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { Catalog, Pending, StoredFile } from './catalog.js';
-import { ContentStream, contentStreamStart } from './content-stream.js';
+import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import { IdleUploads } from './machine/catalog-rules.js';
 
 export interface SweeperParts {
@@ -38,7 +38,7 @@ export class Sweeper {
     this.#parts = parts;
     this.#ends = [
       every(parts.clock, roundMs, () => void this.#run()),
-      parts.streams.parts.directory.listen((name) => (name.startsWith(contentStreamStart) ? this.wake() : undefined)),
+      parts.streams.parts.directory.listen((name) => (name.startsWith(contentStreamPrefix) ? this.wake() : undefined)),
     ];
   }
 
@@ -50,18 +50,18 @@ export class Sweeper {
   /** Marks an entry as garbage and deletes its content. Resolves with false if the entry has changed meanwhile. */
   async discard(entry: StoredFile | Pending): Promise<boolean> {
     this.wake();
-    const waste = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
-    if (waste !== undefined) await this.#tryTo(() => this.#delete(waste));
-    return waste !== undefined;
+    const garbage = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
+    if (garbage !== undefined) await this.#tryTo(() => this.#delete(garbage));
+    return garbage !== undefined;
   }
 
   stop(): void {
     for (const end of this.#ends) end();
   }
 
-  async #delete(waste: Pending): Promise<void> {
-    await new ContentStream(this.#parts.streams, contentStreamStart + waste.content).remove();
-    await this.#parts.catalog.forget(waste);
+  async #delete(garbage: Pending): Promise<void> {
+    await new ContentStream(this.#parts.streams, contentStreamPrefix + garbage.content).remove();
+    await this.#parts.catalog.forget(garbage);
   }
 
   async #run(): Promise<void> {
@@ -83,8 +83,8 @@ export class Sweeper {
     for (const upload of this.#idle.findIdle(pending, clock.now())) await this.discard(upload);
     // Keep the streams of another registry (another `mark`), because that registry may come back.
     if (mark === undefined) return;
-    const listed = new Set([...files, ...pending].map(({ content }) => contentStreamStart + content));
-    for (const name of names.filter((one) => one.startsWith(contentStreamStart + mark) && !listed.has(one))) {
+    const listed = new Set([...files, ...pending].map(({ content }) => contentStreamPrefix + content));
+    for (const name of names.filter((one) => one.startsWith(contentStreamPrefix + mark) && !listed.has(one))) {
       await this.#tryTo(() => new ContentStream(streams, name).remove());
     }
   }

@@ -4,7 +4,7 @@ import type { TenantPart } from '../../host/tenant-part.js';
 import { registry } from '../../state/registry/feature.js';
 import { findLeaderBytes, removeStream } from '../../state/streams/api/search-streams.js';
 import { catalogRoot } from './catalog.js';
-import { contentStreamStart } from './content-stream.js';
+import { contentStreamPrefix } from './content-stream.js';
 import { filesRef } from './files-ref.js';
 
 /**
@@ -17,7 +17,7 @@ export function extend(host: FeatureHost): TenantPart {
     const { catalog, sweeper } = await host.use(filesRef);
     const { files, pending } = await catalog.list();
     for (const entry of [...files, ...pending]) {
-      const stream = contentStreamStart + entry.content;
+      const stream = contentStreamPrefix + entry.content;
       const remove = async (): Promise<void> => {
         // Remove the stream here too, because the sweeper alone would wait forever for a lost node.
         if (await sweeper.discard(entry)) await removeStream(host, stream);

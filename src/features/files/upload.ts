@@ -5,8 +5,8 @@ import { ClusterError } from '../../base/errors.js';
 import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../base/option-checks.js';
 import { every } from '../../base/time/every.js';
 import type { FileInfo, PutFileOptions } from './api.js';
-import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
-import { callBytesMax, finishMs, type NamedUpload, wires } from './wires.js';
+import { type FilesCaller, callWithRetry, callWithDeadline } from './files-caller.js';
+import { callBytesMax, finishTimeoutMs, type NamedUpload, wires } from './wires.js';
 
 type Source = Uint8Array | AsyncIterable<Uint8Array>;
 
@@ -30,7 +30,7 @@ export async function upload(
   let stopHeartbeat: (() => void) | undefined;
   try {
     reader.begin();
-    const { upload: id, offset } = await persistBriefly(
+    const { upload: id, offset } = await callWithDeadline(
       caller,
       wires.begin,
       withoutUndefined({ name, size, sha256, resume }),
@@ -42,7 +42,7 @@ export async function upload(
     // Ignore a failed heartbeat: the next write gets the same error, and reports it.
     stopHeartbeat = every(caller.clock, heartbeatMs, () => void Promise.allSettled([beat()]));
     const sent = await send(caller, { ...open, offset }, reader, options);
-    return await persist(caller, wires.finish, { ...open, ...sent }, finishMs);
+    return await callWithRetry(caller, wires.finish, { ...open, ...sent }, finishTimeoutMs);
   } catch (error) {
     // Best effort: without the abort, the upload is deleted after a minute of inactivity.
     if (named !== undefined && resume !== true) {
@@ -70,7 +70,7 @@ async function send(
     return bytes;
   };
   for (let bytes = await take(); bytes.length > 0;) {
-    const writing = offset < stored ? undefined : persist(caller, wires.write, { ...named, offset, bytes });
+    const writing = offset < stored ? undefined : callWithRetry(caller, wires.write, { ...named, offset, bytes });
     offset += bytes.length;
     const end = offset;
     [bytes] = await Promise.all([take(), writing?.then(() => onProgress?.(end))]);
@@ -112,10 +112,10 @@ class SourceReader {
     let filled = 0;
     while (filled < length && !this.#isDone) {
       if (this.#rest.length === 0) await this.#pull();
-      const piece = this.#rest.subarray(0, length - filled);
-      bytes.set(piece, filled);
-      filled += piece.length;
-      this.#rest = this.#rest.subarray(piece.length);
+      const chunk = this.#rest.subarray(0, length - filled);
+      bytes.set(chunk, filled);
+      filled += chunk.length;
+      this.#rest = this.#rest.subarray(chunk.length);
     }
     return bytes.subarray(0, filled);
   }
@@ -127,9 +127,9 @@ class SourceReader {
   }
 
   async #pull(): Promise<void> {
-    const coming = this.#first ?? Promise.resolve(this.#chunks.next());
+    const pending = this.#first ?? Promise.resolve(this.#chunks.next());
     this.#first = undefined;
-    const next = await (this.#signal === undefined ? coming : unlessAborted(coming, this.#signal));
+    const next = await (this.#signal === undefined ? pending : unlessAborted(pending, this.#signal));
     if (next.done === true) this.#isDone = true;
     else if (next.value instanceof Uint8Array) this.#rest = next.value;
     else throw new ClusterError('invalid-value', 'the source of a file must give bytes: do not set an encoding on it');

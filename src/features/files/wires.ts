@@ -11,7 +11,7 @@ export const partBytes: number = 256 * 1024;
 export const callBytesMax: number = 4 * partBytes;
 
 /** Timeout of `finish`. It is long, because `finish` reads the whole file. */
-export const finishMs = 1_800_000;
+export const finishTimeoutMs = 1_800_000;
 
 /** Names a file. */
 export interface NamedFile {
@@ -24,7 +24,7 @@ export interface NamedUpload extends NamedFile {
 }
 
 /** Input of `begin`: what is known about a file before its upload. */
-export interface UploadWish extends NamedFile {
+export interface UploadRequest extends NamedFile {
   readonly size?: number | undefined;
   readonly sha256?: string | undefined;
   readonly resume?: boolean | undefined;
@@ -71,7 +71,7 @@ export const wires = {
   list: defineWire(filesService, 'list', call<{ readonly prefix?: string }, readonly FileInfo[]>(idempotent)),
   info: defineWire(filesService, 'info', call<NamedFile, FileInfo>(idempotent)),
   read: defineWire(filesService, 'read', call<FileRange, Uint8Array>(idempotent)),
-  begin: defineWire(filesService, 'begin', call<UploadWish, OpenUpload>(idempotent)),
+  begin: defineWire(filesService, 'begin', call<UploadRequest, OpenUpload>(idempotent)),
   write: defineWire(filesService, 'write', call<UploadBytes, { readonly offset: number }>(idempotent)),
   finish: defineWire(filesService, 'finish', call<UploadEnd, FileInfo>(idempotent)),
   abort: defineWire(filesService, 'abort', call<NamedUpload>(idempotent)),
@@ -104,7 +104,7 @@ export const fileSpaceContract = defineService('scalebus.file-room', {
 export type Seal = HubFile & { readonly tenant?: string };
 
 /** Service of the edge nodes, which cache the files of the hub. */
-export const hubCopiesContract = defineService('scalebus.edge-files', {
+export const hubCacheContract = defineService('scalebus.edge-files', {
   version: '1.0.0',
   methods: {
     /** `asker` identifies the requester, for fair scheduling. */

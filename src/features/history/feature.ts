@@ -8,7 +8,7 @@ import { devices } from '../devices/feature.js';
 import { createHistoryClient } from './history-client.js';
 import { historyRef } from './load-history.js';
 import type { HistoryHostOptions } from './start.js';
-import { watchLeftInbox } from './watch-left-inbox.js';
+import { watchOrphanedInbox } from './watch-left-inbox.js';
 
 /** Records the readings and timeline of devices. It starts with the `history` option, or with a `history` resource. */
 export const history = defineFeature({
@@ -30,6 +30,6 @@ export const history = defineFeature({
     else host.parts.access.hasHistory = () => host.clusterParts.rpc.instances('scalebus.history').length > 0;
   },
   onRunning: (host: FeatureHost<HistoryHostOptions>) => {
-    if ((host.options.history ?? false) === false) watchLeftInbox(host);
+    if ((host.options.history ?? false) === false) watchOrphanedInbox(host);
   },
 });

@@ -6,11 +6,11 @@ import { callWire, follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { History } from './api.js';
-import { compactMs, historyService, questionMs, wires } from './wires.js';
+import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.js';
 
 /** Creates `node.history`. It calls this node if it serves the histories, and another one otherwise. */
 export function createHistoryClient(node: HostNode): History {
-  const place = (signal?: AbortSignal): RpcInvokeOptions => {
+  const chooseTarget = (signal?: AbortSignal): RpcInvokeOptions => {
     checkUsable(node);
     const nodes = nodesOf(node.rpc, historyService);
     if (nodes.length > 0) return withoutUndefined({ node: nodes.includes(node.name) ? node.name : undefined, signal });
@@ -22,9 +22,9 @@ export function createHistoryClient(node: HostNode): History {
     wire: W,
     input: WireInput<W>,
     signal?: AbortSignal,
-    timeoutMs = questionMs,
+    timeoutMs = queryTimeoutMs,
   ): Promise<WireOutput<W>> => {
-    const options = { ...place(signal), timeoutMs };
+    const options = { ...chooseTarget(signal), timeoutMs };
     return callWire(node.rpc, wire, input, options);
   };
   return {
@@ -34,14 +34,15 @@ export function createHistoryClient(node: HostNode): History {
     entries: async (query) => call(wires.entries, ...split(query)),
     async *read(query) {
       const [input, signal] = split(query);
-      const options = place(signal);
+      const options = chooseTarget(signal);
       for await (const { items } of follow(node.rpc, wires.read, input, options)) yield* items;
     },
     write: async (points) => void (await call(wires.write, { points })),
     remove: (device) => call(wires.remove, { device }),
-    removeRange: async (range) => call(wires.removeRange, ...split(range), compactMs),
-    move: async (move) => call(wires.move, ...split(move), compactMs),
-    compact: async () => callWire(node.rpc, wires.compact, undefined, { ...place(), timeoutMs: compactMs }),
+    removeRange: async (range) => call(wires.removeRange, ...split(range), compactTimeoutMs),
+    move: async (move) => call(wires.move, ...split(move), compactTimeoutMs),
+    compact: async () =>
+      callWire(node.rpc, wires.compact, undefined, { ...chooseTarget(), timeoutMs: compactTimeoutMs }),
   };
 }
 

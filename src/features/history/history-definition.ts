@@ -8,16 +8,16 @@ import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import type { DatabaseSettings } from './databases/options.js';
 import {
-  findInboxFault,
-  findSummariesFault,
+  findInboxError,
+  findSummariesError,
   historyFields,
   historyName,
   historyResource,
   type HistorySettings,
   nodeHistoryName,
   type NodeHistoryOption,
-  usualInboxBytes,
-  usualSummariesMs,
+  defaultInboxBytes,
+  defaultSummariesMs,
 } from './options.js';
 
 /** Definition of one history. All names are cluster-wide, with their tenant prefix. */
@@ -74,12 +74,12 @@ export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition
 }
 
 function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
-  const { keepMs, keepSummariesMs = Math.max(keepMs, usualSummariesMs), inboxBytesMax = usualInboxBytes } = given;
-  const inboxFault = findInboxFault(given);
-  if (inboxFault !== undefined) throw optionError('inboxMax', inboxFault, inboxBytesMax);
-  const fault = findSummariesFault(given);
-  if (fault === undefined) {
+  const { keepMs, keepSummariesMs = Math.max(keepMs, defaultSummariesMs), inboxBytesMax = defaultInboxBytes } = given;
+  const inboxError = findInboxError(given);
+  if (inboxError !== undefined) throw optionError('inboxMax', inboxError, inboxBytesMax);
+  const summariesError = findSummariesError(given);
+  if (summariesError === undefined) {
     return { keepMs, keepSummariesMs, inboxBytesMax, ...withoutUndefined({ partitions: given.partitions }) };
   }
-  throw optionError('keepSummaries', fault, durationToText(keepSummariesMs));
+  throw optionError('keepSummaries', summariesError, durationToText(keepSummariesMs));
 }

@@ -7,7 +7,7 @@ import { healthOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 
 /** Handle of a start that is retried until it succeeds. */
-export interface Trying {
+export interface RetriedStart {
   /** Resolves when the first attempt has succeeded or failed. */
   readonly firstTry: Promise<unknown>;
   /** Stops retrying. Resolves when no attempt is running. */
@@ -16,12 +16,12 @@ export interface Trying {
 
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 /** Number of attempts whose transient errors raise no warning, because they usually just wait for other nodes. */
-const quietTries = 7;
+const quietAttempts = 7;
 
 /**
  * Starts the history of a node's `history` option, and retries until it runs. No resource exists that would retry it.
  */
-export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying {
+export function retryStart(node: HostNode, run: () => Promise<unknown>): RetriedStart {
   const { clock, logger } = node.parts;
   const end = new CancelSource();
   let clear: (() => void) | undefined;
@@ -29,7 +29,7 @@ export function keepTrying(node: HostNode, run: () => Promise<unknown>): Trying 
   const firstTry = run();
   const onRetry = (error: unknown, attempt: number): void => {
     const message = `the history does not record: ${withoutCode(errorText(error))}`;
-    const isWaiting = attempt <= quietTries && (isTransient(error) || readField(error, 'code') === 'conflict');
+    const isWaiting = attempt <= quietAttempts && (isTransient(error) || readField(error, 'code') === 'conflict');
     if (isWaiting || end.cancelled || message === reported) {
       return logger.debug('the start of the history has failed', { tries: attempt - 1, error });
     }

@@ -5,7 +5,7 @@ import type { FeatureHost, KindContext } from '../../host/feature.js';
 import type { DataLoss, DocumentKind, RetentionLimits, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { streams } from '../../state/streams/feature.js';
-import { usualQueueSize } from '../bridges/api/queue-size.js';
+import { defaultQueueSize } from '../bridges/api/queue-size.js';
 import { checkPartitionCount, listStoredCounts } from './embedded/partitions.js';
 import { documentToDefinition, type HistoryDefinition } from './history-definition.js';
 import { loadHistory } from './load-history.js';
@@ -48,8 +48,8 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       return hasQueue || listStoredCounts(stored).has(next.name) ? findLoss({}, next) : undefined;
     },
     start: async (document) => {
-      const isWanted = (): boolean => exists(`history/${document.name}`);
-      return (await load()).run(documentToDefinition(document), { isWanted });
+      const documentExists = (): boolean => exists(`history/${document.name}`);
+      return (await load()).run(documentToDefinition(document), { isWanted: documentExists });
     },
   };
   return { history };
@@ -76,7 +76,7 @@ function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
 }
 
 function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
-  const { bytes = findSizeBytes(usualQueueSize), whenFull } = database?.queue ?? {};
+  const { bytes = findSizeBytes(defaultQueueSize), whenFull } = database?.queue ?? {};
   return { keepMs, keepSummariesMs, bytes: database === undefined || whenFull === 'refuse' ? undefined : bytes };
 }
 
@@ -94,9 +94,9 @@ async function checkStreams(
   // Without this limit, a tenant could add any number of streams by applying and deleting documents.
   const used = [...stored].reduce((sum, [one, count]) => (findTenant(one) === tenant ? sum + count : sum), 0);
   if (used + partitions <= storedHistoriesMax) return;
-  const most = `${storedHistoriesMax} histories${partitions === 1 ? '' : ', and each partition counts as one'}`;
+  const limit = `${storedHistoriesMax} histories${partitions === 1 ? '' : ', and each partition counts as one'}`;
   const remedy = 'use an earlier name again, or ask the operator to remove the streams of one';
-  throw new ClusterError('too-large', `name: a tenant can have the data of ${most}: ${remedy}`);
+  throw new ClusterError('too-large', `name: a tenant can have the data of ${limit}: ${remedy}`);
 }
 
 async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {

@@ -14,30 +14,30 @@ export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[]
 }
 
 /** Describes what a history is missing because of these nodes. */
-export function olderNodesToText(nodes: readonly string[]): string {
-  const lack =
+export function describeOlderNodes(nodes: readonly string[]): string {
+  const problem =
     'the history gets no commands and alarms from nodes of an earlier release, and may miss reports that they acknowledge';
-  return `${lack}: ${nodes.join(', ')}`;
+  return `${problem}: ${nodes.join(', ')}`;
 }
 
 /** Raises a warning while the cluster has such nodes, until the returned function is called. */
 export function watchOlderNodes(node: FeatureHost): Unlisten {
   let reported = '';
   let clear: (() => void) | undefined;
-  const look = (): void => {
+  const check = (): void => {
     const older = findOlderNodes(node);
     if (older.join() === reported) return;
     reported = older.join();
     clear?.();
     if (older.length === 0) return;
-    const [message, remedy] = [olderNodesToText(older), 'upgrade these nodes'];
+    const [message, remedy] = [describeOlderNodes(older), 'upgrade these nodes'];
     node.parts.logger.warn(`${message}; ${remedy}`);
     clear = healthOf(node).raise({ kind: 'at-risk', subject: 'history and earlier releases', message, remedy });
   };
   const unlisten = node.clusterParts.rpc.listen(({ instance }) =>
-    instance.service.name === historyTag.service ? look() : undefined,
+    instance.service.name === historyTag.service ? check() : undefined,
   );
-  look();
+  check();
   return () => {
     unlisten();
     clear?.();

@@ -22,7 +22,7 @@ export interface RunOptions {
   readonly runStore?: HistoriesDeps['runStore'];
 }
 
-interface Held {
+interface HistorySlot {
   readonly definition: HistoryDefinition;
   /** The store. It is `undefined` while it starts, after a failed start, and after it has stopped. */
   running: RunningStore | undefined;
@@ -32,10 +32,10 @@ interface Held {
 /** The histories of a node, indexed by the products that they record. */
 export class NodeHistories implements HistoryStores {
   readonly #deps: HistoriesDeps;
-  readonly #held = new Map<string, Held>();
-  #ofProduct = new Map<string, Held>();
+  readonly #slots = new Map<string, HistorySlot>();
+  #ofProduct = new Map<string, HistorySlot>();
   /** For each tenant, the history that records all products that no other one lists. */
-  #ofTenant = new Map<string | undefined, Held>();
+  #ofTenant = new Map<string | undefined, HistorySlot>();
 
   constructor(deps: HistoriesDeps) {
     this.#deps = deps;
@@ -44,7 +44,7 @@ export class NodeHistories implements HistoryStores {
   /** Throws `invalid-options` if another history already has the name, or one of the products. */
   check({ name, tenant, products, document }: HistoryDefinition): void {
     this.#forgetDeleted();
-    const same = this.#held.get(name)?.definition;
+    const same = this.#slots.get(name)?.definition;
     if (same !== undefined && same.document === undefined && document !== undefined) {
       throw new ClusterError('invalid-options', `name: the option history of the nodes has the name ${name}`);
     }
@@ -65,17 +65,17 @@ export class NodeHistories implements HistoryStores {
     const { isWanted = () => true, runStore = this.#deps.runStore } = options;
     const { name } = definition;
     this.check(definition);
-    const held: Held = { definition, isWanted, running: undefined };
-    this.#held.set(name, held);
+    const slot: HistorySlot = { definition, isWanted, running: undefined };
+    this.#slots.set(name, slot);
     this.#index();
-    const owns = (product: string): boolean => this.#findHeld(product)?.definition.name === name;
+    const owns = (product: string): boolean => this.#findSlot(product)?.definition.name === name;
     const running = await runStore({ ...definition, owns });
-    held.running = running;
+    slot.running = running;
     return {
       trouble: () => running.trouble?.(),
       stop: async (reason) => {
-        if (held.running === undefined) return;
-        held.running = undefined;
+        if (slot.running === undefined) return;
+        slot.running = undefined;
         try {
           await running.stop(reason);
         } finally {
@@ -86,55 +86,55 @@ export class NodeHistories implements HistoryStores {
   }
 
   async stopAll(): Promise<void> {
-    const stores = [...this.#held.values()].flatMap((held) => {
-      const { running } = held;
-      held.running = undefined;
+    const stores = [...this.#slots.values()].flatMap((slot) => {
+      const { running } = slot;
+      slot.running = undefined;
       return running ?? [];
     });
     await Promise.all(stores.map((running) => running.stop('node-stops')));
   }
 
   find(product: string): NamedStore | undefined {
-    const held = this.#findHeld(product);
-    return held && toNamed(held);
+    const slot = this.#findSlot(product);
+    return slot && toNamed(slot);
   }
 
   list(tenant: string | undefined): readonly NamedStore[] {
     this.#forgetDeleted();
-    const all = [...this.#held.values()];
+    const all = [...this.#slots.values()];
     return all.filter(({ definition }) => tenant === undefined || definition.tenant === tenant).map(toNamed);
   }
 
-  #findHeld(product: string): Held | undefined {
-    const held = this.#ofProduct.get(product) ?? this.#ofTenant.get(findTenant(product));
-    if (held === undefined || !isDeleted(held)) return held;
+  #findSlot(product: string): HistorySlot | undefined {
+    const slot = this.#ofProduct.get(product) ?? this.#ofTenant.get(findTenant(product));
+    if (slot === undefined || !isDeleted(slot)) return slot;
     this.#forgetDeleted();
-    return this.#findHeld(product);
+    return this.#findSlot(product);
   }
 
   #forgetDeleted(): void {
-    const deleted = [...this.#held.values()].filter(isDeleted);
-    for (const { definition } of deleted) this.#held.delete(definition.name);
+    const deleted = [...this.#slots.values()].filter(isDeleted);
+    for (const { definition } of deleted) this.#slots.delete(definition.name);
     if (deleted.length > 0) this.#index();
   }
 
   #index(): void {
     this.#ofProduct = new Map();
     this.#ofTenant = new Map();
-    for (const held of this.#held.values()) {
-      const { products, tenant } = held.definition;
-      if (products === undefined) this.#ofTenant.set(tenant, held);
-      for (const product of products ?? []) this.#ofProduct.set(product, held);
+    for (const slot of this.#slots.values()) {
+      const { products, tenant } = slot.definition;
+      if (products === undefined) this.#ofTenant.set(tenant, slot);
+      for (const product of products ?? []) this.#ofProduct.set(product, slot);
     }
-    this.#deps.onPresence(this.#held.size > 0);
+    this.#deps.onPresence(this.#slots.size > 0);
   }
 }
 
-function isDeleted({ running, isWanted }: Held): boolean {
+function isDeleted({ running, isWanted }: HistorySlot): boolean {
   return running === undefined && !isWanted();
 }
 
-function toNamed({ definition: { name, tenant, products, settings, database }, running }: Held): NamedStore {
+function toNamed({ definition: { name, tenant, products, settings, database }, running }: HistorySlot): NamedStore {
   const open = (): HistoryStore => {
     if (running !== undefined) return running.store;
     throw new ClusterError('unavailable', `history ${toOwnName(name)} does not run yet: see scalebus status`);

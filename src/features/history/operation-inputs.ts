@@ -18,15 +18,15 @@ import type { Requester, PermissionHolder } from '../../host/operations/operatio
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { isLong, isTooHeavy } from './intake/reading-limits.js';
 import { aggregateNames, entryKinds, fills } from './query/questions.js';
-import type { Asked } from './wires.js';
+import type { ScopedInput } from './wires.js';
 
-const texts = list(anyText, { max: 1000 });
+const strings = list(anyText, { max: 1000 });
 
 /** The inputs that choose devices and times. */
 export const rangeInputs = {
-  device: flag('--device <PRODUCT/ID>', 'only this device; can be repeated', texts),
+  device: flag('--device <PRODUCT/ID>', 'only this device; can be repeated', strings),
   product: flag('--product <NAME>', 'only devices of this product'),
-  label: flag('--label <NAME=VALUE>', 'only devices with this label; can be repeated', texts),
+  label: flag('--label <NAME=VALUE>', 'only devices with this label; can be repeated', strings),
   parent: flag('--parent <DEVICE>', 'only devices behind this one'),
   from: flag('--from <TIME>', 'a date, or a duration before now such as 2h; one hour before the end by default'),
   to: flag('--to <TIME>', 'the end, which is not included; now by default'),
@@ -37,7 +37,7 @@ export const rangeInputs = {
 /** The inputs that choose readings. */
 export const selectionInputs = {
   ...rangeInputs,
-  property: flag('--property <PATH>', 'only this property, such as motor.speed; can be repeated', texts),
+  property: flag('--property <PATH>', 'only this property, such as motor.speed; can be repeated', strings),
 };
 
 /** The inputs of a query for aggregates. */
@@ -89,7 +89,7 @@ export const moveInputs = {
   meter: flag(
     '--meter <PATH>',
     'this meter was replaced, so the step between the two does not count as consumption; can be repeated',
-    texts,
+    strings,
   ),
   merge: flag('--merge', 'allow the readings of the two devices to overlap in time', toggle),
   ...correctionInputs,
@@ -132,7 +132,7 @@ export const importInputs = {
   decimalPoint: flag('--decimal-point', 'numbers are written as 1,234.5', toggle),
 };
 
-/** Renames the repeatable flag `property` to `properties`, like `toQuestion`. */
+/** Renames the repeatable flag `property` to `properties`, like `toQuery`. */
 export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
   property,
   ...rest
@@ -140,7 +140,7 @@ export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
   return { ...rest, ...withoutUndefined({ properties: unlessEmpty(property) }) };
 }
 
-/** Renames the repeatable flag `meter` to `meters`, like `toQuestion`. */
+/** Renames the repeatable flag `meter` to `meters`, like `toQuery`. */
 export function toMove<Input extends { readonly meter?: readonly string[] }>({
   meter = [],
   ...rest
@@ -168,7 +168,7 @@ type Lists = Pick<HistorySelection, 'devices' | 'labels' | 'properties'> & Pick<
  * Converts flags or URL parameters to a query. Repeatable ones have singular names, which become the plural fields of
  * the query.
  */
-export function toQuestion<Input extends Repeated>(
+export function toQuery<Input extends Repeated>(
   input: Input,
 ): Omit<Input, keyof Repeated> & Lists & { readonly kinds?: readonly HistoryEntryKind[] } {
   const { device, label, property, aggregate, kind, ...rest } = input;
@@ -183,7 +183,7 @@ export function toQuestion<Input extends Repeated>(
 }
 
 /** Sets the scope of an input to the devices that the caller may access. A scope in the input itself is overwritten. */
-export function inScope<Input>(input: Input, { deviceScope }: Requester): Input & Asked<object> {
+export function inScope<Input>(input: Input, { deviceScope }: Requester): Input & ScopedInput<object> {
   return { ...input, scope: deviceScope };
 }
 

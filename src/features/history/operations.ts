@@ -10,7 +10,7 @@ import { unchanged } from '../../host/operations/tenant-call.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { finishSoon } from '../../io/codec/codec-queue.js';
 import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.js';
-import { infoToLine, printAnswer, printEntries, printPoints } from './commands/print-history.js';
+import { infoToLine, printQueryResult, printEntries, printPoints } from './commands/print-history.js';
 import { readingLimits } from './intake/reading-limits.js';
 import {
   entryInputs,
@@ -22,7 +22,7 @@ import {
   removedRangeInputs,
   selectionInputs,
   toMove,
-  toQuestion,
+  toQuery,
   toRemovedRange,
   withAllowedKinds,
   withLongIntegers,
@@ -33,13 +33,13 @@ import {
   removeOfTenant,
   toClusterCorrection,
   toClusterMove,
-  toClusterQuestion,
-  toOwnAnswer,
+  toClusterQuery,
+  toOwnResult,
   toOwnEntries,
   toOwnPoints,
   writeOfTenant,
 } from './tenant-calls.js';
-import { compactMs, historyService, questionMs, wires } from './wires.js';
+import { compactTimeoutMs, historyService, queryTimeoutMs, wires } from './wires.js';
 
 const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'devices'], hasStrictQuery: true } as const;
@@ -57,9 +57,9 @@ export const operations = [
     summary: 'get aggregates of readings for each period, as columns',
     input: fields(queryInputs),
     wire: wires.query,
-    tenants: { input: toClusterQuestion, output: toOwnAnswer },
+    tenants: { input: toClusterQuery, output: toOwnResult },
     http: 'GET /api/readings/query',
-    answer: (input, request) => askInScope(request, wires.query, { ...toQuestion(input), valuesMax: jsonValuesMax }),
+    answer: (input, request) => queryInScope(request, wires.query, { ...toQuery(input), valuesMax: jsonValuesMax }),
     relay: (input, request) => callInScope({ ...input, valuesMax: jsonValuesMax }, request),
     commands: ['readings query'],
   }),
@@ -70,9 +70,9 @@ export const operations = [
     tenants: 'by-view',
     http: 'GET /api/readings/rows',
     answer: async (input, request): Promise<HistoryCompleteness & { readonly rows: readonly HistoryRow[] }> => {
-      const answer = await askInScope(request, wires.query, { ...toQuestion(input), valuesMax: rowValuesMax });
-      const { completeUntilMs, notes } = answer;
-      const rows = await finishSoon(request.clock, listRowsInSlices(answer));
+      const result = await queryInScope(request, wires.query, { ...toQuery(input), valuesMax: rowValuesMax });
+      const { completeUntilMs, notes } = result;
+      const rows = await finishSoon(request.clock, listRowsInSlices(result));
       return { rows, completeUntilMs, ...(notes && { notes }) };
     },
     commands: ['readings query'],
@@ -82,8 +82,8 @@ export const operations = [
     summary: 'show aggregates of readings for each period',
     flags: fields(queryInputs),
     run: async (work, input) => {
-      const timeoutMs = timeoutOf(work, questionMs);
-      printAnswer(work, await work.call(wires.query, toQuestion(input), { timeoutMs }), input.zone);
+      const timeoutMs = timeoutOf(work, queryTimeoutMs);
+      printQueryResult(work, await work.call(wires.query, toQuery(input), { timeoutMs }), input.zone);
     },
   }),
   defineOperation({
@@ -91,9 +91,9 @@ export const operations = [
     summary: 'get a page of readings as they were reported, by device and time',
     input: fields({ ...selectionInputs, ...pageInputs }),
     wire: wires.points,
-    tenants: { input: toClusterQuestion, output: toOwnPoints },
+    tenants: { input: toClusterQuery, output: toOwnPoints },
     http: 'GET /api/readings',
-    answer: (input, request) => askInScope(request, wires.points, toQuestion(input)),
+    answer: (input, request) => queryInScope(request, wires.points, toQuery(input)),
     relay: callInScope,
     commands: ['readings ls'],
   }),
@@ -102,10 +102,10 @@ export const operations = [
     summary: 'stream all such readings in batches, with backpressure from the client',
     input: fields(selectionInputs),
     wire: wires.read,
-    tenants: { input: toClusterQuestion, output: toOwnPoints },
+    tenants: { input: toClusterQuery, output: toOwnPoints },
     http: 'GET /api/readings/all',
     events: itemEvents,
-    answer: (input, request) => readInScope(request, toQuestion(input)),
+    answer: (input, request) => readInScope(request, toQuery(input)),
     relay: (input, { items, caller }) => items(inScope(input, caller)),
     commands: ['readings ls', 'readings export'],
   }),
@@ -113,7 +113,7 @@ export const operations = [
     usage: 'readings ls',
     summary: 'list readings as they were reported',
     flags: fields(selectionInputs),
-    run: (work, input) => printPoints(work, work.follow(wires.read, toQuestion(input)), input.zone),
+    run: (work, input) => printPoints(work, work.follow(wires.read, toQuery(input)), input.zone),
   }),
   defineCommand({
     usage: 'readings export <file>',
@@ -128,9 +128,9 @@ export const operations = [
     run: async (work, { file, wide, localTimes, ...input }) => {
       const { exportReadings } = await import('./commands/export-readings.js');
       // Do not stop at the current time, because the clock of a device can be ahead.
-      const question = { from: 0, to: readingLimits.timeMsMax, ...toQuestion(input) };
+      const query = { from: 0, to: readingLimits.timeMsMax, ...toQuery(input) };
       await exportReadings(work, { path: file, wide, localTimes, zone: input.zone }, () =>
-        work.follow(wires.read, question),
+        work.follow(wires.read, query),
       );
     },
   }),
@@ -147,7 +147,8 @@ export const operations = [
     http: 'POST /api/readings/write',
     audit: ['source', ['dryRun', 'checked', 'stored']],
     recorded: { isFrequent: true },
-    answer: (input, request) => askInScope(request, wires.write, { ...input, points: withLongIntegers(input.points) }),
+    answer: (input, request) =>
+      queryInScope(request, wires.write, { ...input, points: withLongIntegers(input.points) }),
     relay: callInScope,
     commands: ['readings import'],
     differs: 'points as JSON, and no file',
@@ -159,7 +160,7 @@ export const operations = [
     run: async (work, { file, ...flags }) => {
       await work.require(historyService);
       const { importReadings } = await import('./commands/import-readings.js');
-      const timeoutMs = timeoutOf(work, questionMs);
+      const timeoutMs = timeoutOf(work, queryTimeoutMs);
       await importReadings(work, file, flags, (request) => work.call(wires.write, request, { timeoutMs }));
     },
   }),
@@ -171,7 +172,7 @@ export const operations = [
     tenants: removeOfTenant,
     http: 'POST /api/readings/remove',
     audit: ['device'],
-    answer: (input, request) => askInScope(request, wires.remove, input),
+    answer: (input, request) => queryInScope(request, wires.remove, input),
     relay: callInScope,
     cli: {
       usage: 'readings rm <device>',
@@ -200,7 +201,7 @@ export const operations = [
       'history',
       ['dryRun', 'only counted', ''],
     ],
-    answer: (input, request) => askInScope(request, wires.removeRange, toRemovedRange(input), compactMs),
+    answer: (input, request) => queryInScope(request, wires.removeRange, toRemovedRange(input), compactTimeoutMs),
     relay: callInScope,
     commands: ['readings cut'],
   }),
@@ -209,7 +210,9 @@ export const operations = [
     summary: 'delete one reading of a device, or those of a range of time',
     flags: fields(removedRangeInputs),
     run: async (work, input) => {
-      const done = await work.call(wires.removeRange, toRemovedRange(input), { timeoutMs: timeoutOf(work, compactMs) });
+      const done = await work.call(wires.removeRange, toRemovedRange(input), {
+        timeoutMs: timeoutOf(work, compactTimeoutMs),
+      });
       work.print(done, `${input.dryRun ? 'would delete' : 'deleted'} ${done.readings} readings of ${input.device}`);
     },
   }),
@@ -221,7 +224,7 @@ export const operations = [
     tenants: { input: toClusterMove, output: unchanged },
     http: 'POST /api/readings/move',
     audit: ['device', 'target', 'history', ['dryRun', 'only counted', '']],
-    answer: (input, request) => askInScope(request, wires.move, toMove(input), compactMs),
+    answer: (input, request) => queryInScope(request, wires.move, toMove(input), compactTimeoutMs),
     relay: callInScope,
     commands: ['readings mv'],
   }),
@@ -231,7 +234,7 @@ export const operations = [
     flags: fields(moveInputs),
     run: async (work, input) => {
       const { device, target, dryRun } = input;
-      const done = await work.call(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactMs) });
+      const done = await work.call(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactTimeoutMs) });
       work.print(done, `${dryRun ? 'would move' : 'moved'} ${done.readings} readings from ${device} to ${target}`);
     },
   }),
@@ -243,7 +246,7 @@ export const operations = [
     audit: [],
     answer: (_input, request) => {
       requireServed(request);
-      return request.invoke(wires.compact, undefined, { timeoutMs: compactMs });
+      return request.invoke(wires.compact, undefined, { timeoutMs: compactTimeoutMs });
     },
     commands: ['readings compact'],
   }),
@@ -251,7 +254,7 @@ export const operations = [
     usage: 'readings compact',
     summary: 'compact the embedded histories now, and erase removed devices from the disks',
     run: async (work) => {
-      const histories = await work.call(wires.compact, undefined, { timeoutMs: timeoutOf(work, compactMs) });
+      const histories = await work.call(wires.compact, undefined, { timeoutMs: timeoutOf(work, compactTimeoutMs) });
       const text = histories.length === 0 ? 'there is no embedded history' : `compacted ${histories.join(', ')}`;
       work.print({ histories }, text);
     },
@@ -270,9 +273,9 @@ export const operations = [
     summary: 'get a page of events, commands, connects and alarms, by time',
     input: fields({ ...entryInputs, ...pageInputs }),
     wire: wires.entries,
-    tenants: { input: toClusterQuestion, output: toOwnEntries },
+    tenants: { input: toClusterQuery, output: toOwnEntries },
     http: 'GET /api/timeline',
-    answer: (input, request) => askInScope(request, wires.entries, withAllowedKinds(toQuestion(input), request.caller)),
+    answer: (input, request) => queryInScope(request, wires.entries, withAllowedKinds(toQuery(input), request.caller)),
     relay: (input, request) => callInScope(withAllowedKinds({ ...input }, request.caller), request),
     commands: ['timeline'],
     differs: 'alarms need permission to view alarms',
@@ -282,9 +285,9 @@ export const operations = [
     summary: 'list earlier events, commands, connects and alarms',
     flags: fields(entryInputs),
     run: (work, input) => {
-      const options = { timeoutMs: timeoutOf(work, questionMs) };
-      const question = toQuestion(input);
-      return printEntries(work, (after) => work.call(wires.entries, { ...question, after }, options), input.zone);
+      const options = { timeoutMs: timeoutOf(work, queryTimeoutMs) };
+      const query = toQuery(input);
+      return printEntries(work, (after) => work.call(wires.entries, { ...query, after }, options), input.zone);
     },
   }),
 ];
@@ -297,11 +300,11 @@ function requireServed(request: OperationRequest): void {
   if (!isServed(request)) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
 }
 
-function askInScope<W extends Wire>(
+function queryInScope<W extends Wire>(
   request: OperationRequest,
   wire: W,
   input: WireInput<W>,
-  timeoutMs = questionMs,
+  timeoutMs = queryTimeoutMs,
 ): Promise<WireOutput<W>> {
   requireServed(request);
   return request.invoke(wire, inScope(input, request.caller), { timeoutMs });
@@ -330,6 +333,6 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
 }
 
 /** Returns the timeout of a command: a longer default than other commands have, unless `--timeout` is given. */
-function timeoutOf({ typed, timeoutMs }: NodeCommandRuntime, usualMs: number): number {
-  return typed.some((one) => one.flag === 'timeout') ? timeoutMs : usualMs;
+function timeoutOf({ typed, timeoutMs }: NodeCommandRuntime, defaultMs: number): number {
+  return typed.some((one) => one.flag === 'timeout') ? timeoutMs : defaultMs;
 }

@@ -17,10 +17,10 @@ const keepLimits = { min: '1h', max: '36500d' } as const;
 const inboxBytesMin = 64 * 1024 ** 2;
 
 /** Default inbox size: about 25 million reports with three readings each. */
-export const usualInboxBytes: number = 4 * 1024 ** 3;
+export const defaultInboxBytes: number = 4 * 1024 ** 3;
 
 /** Default retention of summaries, unless `keep` is longer. */
-export const usualSummariesMs: number = 730 * 86_400_000;
+export const defaultSummariesMs: number = 730 * 86_400_000;
 
 /** What a history keeps, and where. */
 export const historyFields = fields({
@@ -55,13 +55,13 @@ export const historyResource = fields({
 });
 
 /** Returns an error message if summaries would be deleted before their readings. */
-export function findSummariesFault({ keepMs, keepSummariesMs }: Resolved<typeof historyFields>): string | undefined {
+export function findSummariesError({ keepMs, keepSummariesMs }: Resolved<typeof historyFields>): string | undefined {
   return (keepSummariesMs ?? keepMs) < keepMs ? `give at least the ${durationToText(keepMs)} of keep` : undefined;
 }
 
 /** Returns an error message if the inbox is too small for its partitions. */
-export function findInboxFault({
-  inboxBytesMax = usualInboxBytes,
+export function findInboxError({
+  inboxBytesMax = defaultInboxBytes,
   partitions = 1,
 }: Resolved<typeof historyFields>): string | undefined {
   return inboxBytesMax < partitions * inboxBytesMin
@@ -78,10 +78,10 @@ const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepM
 }));
 
 const checkedFields = converted(historyFields, (given) => {
-  const fault = findSummariesFault(given);
-  if (fault !== undefined) throw new Error(`for keepSummaries, ${fault}`);
-  const inboxFault = findInboxFault(given);
-  if (inboxFault !== undefined) throw new Error(`for inboxMax, ${inboxFault}`);
+  const summariesError = findSummariesError(given);
+  if (summariesError !== undefined) throw new Error(`for keepSummaries, ${summariesError}`);
+  const inboxError = findInboxError(given);
+  if (inboxError !== undefined) throw new Error(`for inboxMax, ${inboxError}`);
   return given;
 });
 

@@ -3,13 +3,13 @@ import type { FeatureHost } from '../../host/feature.js';
 import { hasDirectory } from '../devices/api/device-facts.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { HistoryStores } from './history-store.js';
-import { HistoryAnswers } from './query/history-answers.js';
-import { findOlderNodes, olderNodesToText, watchOlderNodes } from './legacy-nodes.js';
+import { HistoryQueries } from './query/history-answers.js';
+import { findOlderNodes, describeOlderNodes, watchOlderNodes } from './legacy-nodes.js';
 import { historyContract } from './wires.js';
 
 /** Registers the history service on this node, until `stop` is called on the result. */
 export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop(): void } {
-  const answers = new HistoryAnswers({
+  const service = new HistoryQueries({
     clock: host.parts.clock,
     stores,
     listDirectory: async (query) => (await loadDevices(host)).list(query),
@@ -18,23 +18,23 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
     },
     findClusterNotes: () => {
       const older = findOlderNodes(host);
-      return older.length === 0 ? [] : [olderNodesToText(older)];
+      return older.length === 0 ? [] : [describeOlderNodes(older)];
     },
   });
   const unwatch = watchOlderNodes(host);
   const registration = host.clusterParts.rpc.register(
     historyContract,
     {
-      list: (input) => answers.list(input?.tenant),
-      query: (input, context) => answers.query(input, cancelOf(context)),
-      points: (input, context) => answers.points(input, cancelOf(context)),
-      read: (input, context) => answers.read(input, cancelOf(context)),
-      entries: (input, context) => answers.entries(input, cancelOf(context)),
-      write: (input, context) => answers.write(input, cancelOf(context)),
-      remove: (input, context) => answers.remove(input, cancelOf(context)),
-      removeRange: (input, context) => answers.removeRange(input, cancelOf(context)),
-      move: (input, context) => answers.move(input, cancelOf(context)),
-      compact: (_input, context) => answers.compact(cancelOf(context)),
+      list: (input) => service.list(input?.tenant),
+      query: (input, context) => service.query(input, cancelOf(context)),
+      points: (input, context) => service.points(input, cancelOf(context)),
+      read: (input, context) => service.read(input, cancelOf(context)),
+      entries: (input, context) => service.entries(input, cancelOf(context)),
+      write: (input, context) => service.write(input, cancelOf(context)),
+      remove: (input, context) => service.remove(input, cancelOf(context)),
+      removeRange: (input, context) => service.removeRange(input, cancelOf(context)),
+      move: (input, context) => service.move(input, cancelOf(context)),
+      compact: (_input, context) => service.compact(cancelOf(context)),
     },
     { id: 'node' },
   );

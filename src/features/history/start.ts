@@ -3,11 +3,11 @@ import type { FeatureHost } from '../../host/feature.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
 import { stopCollectingEdges } from './databases/collect-edges.js';
-import { leftBridgesOf } from './databases/left-bridges.js';
+import { replacedBridgesOf } from './databases/left-bridges.js';
 import { toEmbeddedSettings } from './embedded/embedded-settings.js';
 import { runPartitions } from './embedded/run-partitions.js';
 import { findNodeDefinition } from './history-definition.js';
-import { keepTrying } from './keep-trying.js';
+import { retryStart } from './keep-trying.js';
 import type { RunningHistories } from './load-history.js';
 import { NodeHistories } from './node-histories.js';
 import type { NodeHistoryOption } from './options.js';
@@ -37,7 +37,7 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   const histories: NodeHistories = new NodeHistories({ runStore: (context) => runStore(host, context), onPresence });
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
-  const starting = definition && keepTrying(host, () => histories.run(definition));
+  const starting = definition && retryStart(host, () => histories.run(definition));
   // Do not wait with replication, which needs the registry and other nodes. They are available only after this node has
   // started.
   if (starting && replicationFactorOf(host) === undefined)
@@ -59,7 +59,7 @@ async function runStore(host: FeatureHost, context: StoreContext): Promise<Runni
   }
   await stopCollectingEdges(host, context.name);
   const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
-  const left = leftBridgesOf(host);
+  const left = replacedBridgesOf(host);
   await left.get(context.name)?.stop(true);
   left.delete(context.name);
   return running;

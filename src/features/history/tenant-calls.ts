@@ -16,13 +16,13 @@ import type {
   HistoryRange,
   HistoryWrittenPoint,
 } from './api.js';
-import type { Asked, WriteRequest, WriteResult } from './wires.js';
+import type { ScopedInput, WriteRequest, WriteResult } from './wires.js';
 
 /**
  * Converts the names in a tenant's query to their cluster-wide form. The service restricts it to the histories of
  * `tenant` and the devices of `scope`.
  */
-export function toClusterQuestion<Input extends Asked<HistoryRange>>(given: Input, tenant: string): Input {
+export function toClusterQuery<Input extends ScopedInput<HistoryRange>>(given: Input, tenant: string): Input {
   const { product, parent, history, devices } = given;
   return {
     ...toClusterCaller(given, tenant),
@@ -34,9 +34,9 @@ export function toClusterQuestion<Input extends Asked<HistoryRange>>(given: Inpu
 }
 
 /** Converts the names in the result of `query` to the form that the tenant sees. */
-export function toOwnAnswer(answer: HistoryAnswer, tenant: string): HistoryAnswer {
-  const series = answer.series.map((one) => ({ ...one, group: findOwnName(tenant, one.group) ?? one.group }));
-  return { ...toOwnNotes(answer, tenant), series };
+export function toOwnResult(result: HistoryAnswer, tenant: string): HistoryAnswer {
+  const series = result.series.map((one) => ({ ...one, group: findOwnName(tenant, one.group) ?? one.group }));
+  return { ...toOwnNotes(result, tenant), series };
 }
 
 /** Converts a page of points for a tenant, and drops those of other tenants. */
@@ -64,7 +64,7 @@ export function toOwnEntries(page: HistoryPage<HistoryEntry>, tenant: string): H
 }
 
 /** Adapts `list` to a tenant. */
-export const listOfTenant: TenantCall<Asked<object> | undefined, readonly HistoryInfo[]> = {
+export const listOfTenant: TenantCall<ScopedInput<object> | undefined, readonly HistoryInfo[]> = {
   input: (_given, tenant) => ({ tenant }),
   output: (infos, tenant) =>
     infos.flatMap(({ products, ...info }) => {
@@ -74,7 +74,7 @@ export const listOfTenant: TenantCall<Asked<object> | undefined, readonly Histor
 };
 
 /** Adapts `write` to a tenant. */
-export const writeOfTenant: TenantCall<Asked<WriteRequest>, WriteResult> = {
+export const writeOfTenant: TenantCall<ScopedInput<WriteRequest>, WriteResult> = {
   input: (given, tenant) => ({
     ...toClusterCaller(given, tenant),
     points: toList('points', given.points).map((point) => toClusterPoint(point, tenant)),
@@ -86,18 +86,18 @@ export const writeOfTenant: TenantCall<Asked<WriteRequest>, WriteResult> = {
 };
 
 /** Adapts `remove` to a tenant. */
-export const removeOfTenant: TenantCall<Asked<{ readonly device: DeviceName }>, void> = {
+export const removeOfTenant: TenantCall<ScopedInput<{ readonly device: DeviceName }>, void> = {
   input: (given, tenant) => ({ ...toClusterCaller(given, tenant), device: readName(tenant, given.device) }),
   output: unchanged,
 };
 
 /** Converts the names in a tenant's correction to their cluster-wide form. */
-export function toClusterCorrection<Input extends Asked<HistoryCorrection>>(given: Input, tenant: string): Input {
-  return { ...toClusterQuestion(given, tenant), device: readName(tenant, given.device) };
+export function toClusterCorrection<Input extends ScopedInput<HistoryCorrection>>(given: Input, tenant: string): Input {
+  return { ...toClusterQuery(given, tenant), device: readName(tenant, given.device) };
 }
 
 /** Converts the names in a tenant's `move` to their cluster-wide form. */
-export function toClusterMove(given: Asked<HistoryMove>, tenant: string): Asked<HistoryMove> {
+export function toClusterMove(given: ScopedInput<HistoryMove>, tenant: string): ScopedInput<HistoryMove> {
   return { ...toClusterCorrection(given, tenant), target: readName(tenant, given.target) };
 }
 
@@ -105,12 +105,12 @@ function toClusterPoint(point: HistoryWrittenPoint, tenant: string): HistoryWrit
   return { ...point, device: readName(tenant, readField(point, 'device')) };
 }
 
-function toClusterCaller<Input extends Asked<object>>(given: Input, tenant: string): Input {
+function toClusterCaller<Input extends ScopedInput<object>>(given: Input, tenant: string): Input {
   return { ...given, tenant, scope: (given.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)) };
 }
 
-function toOwnNotes<Answer extends HistoryCompleteness>(answer: Answer, tenant: string): Answer {
-  return { ...answer, ...(answer.notes && { notes: answer.notes.map((note) => stripTenantPrefixes(tenant, note)) }) };
+function toOwnNotes<Result extends HistoryCompleteness>(result: Result, tenant: string): Result {
+  return { ...result, ...(result.notes && { notes: result.notes.map((note) => stripTenantPrefixes(tenant, note)) }) };
 }
 
 function toList<Item>(option: string, given: readonly Item[]): readonly Item[] {

@@ -13,7 +13,7 @@ const periodMs = 30_000;
  * On a node without the `history` option, raises a warning while the node leads an orphaned inbox: one that still
  * records, but that no node drains. It does not stop the recording, because the option may be missing by mistake.
  */
-export function watchLeftInbox(host: FeatureHost): void {
+export function watchOrphanedInbox(host: FeatureHost): void {
   const running = host.find(streams);
   if (running === undefined) return;
   let cancelTimer: CancelTimer | undefined;

@@ -23,7 +23,7 @@ import type {
  * The input of a method as it is sent. A caller that acts for a user adds the devices that the user may access
  * (`scope`) and the user's tenant.
  */
-export type Asked<Input> = Omit<Input, 'signal'> & {
+export type ScopedInput<Input> = Omit<Input, 'signal'> & {
   readonly scope?: readonly string[] | undefined;
   readonly tenant?: string | undefined;
 };
@@ -56,10 +56,10 @@ export const historyService = {
 } as const;
 
 /** Default timeout of a query. */
-export const questionMs = 60_000;
+export const queryTimeoutMs = 60_000;
 
 /** Timeout of `compact` and of corrections (`removeRange` and `move`). */
-export const compactMs = 600_000;
+export const compactTimeoutMs = 600_000;
 
 type Points = HistoryPage<HistoryPoint>;
 
@@ -68,25 +68,25 @@ type Points = HistoryPage<HistoryPoint>;
  * time.
  */
 export const wires = {
-  list: defineWire(historyService, 'list', call<Asked<object> | undefined, readonly HistoryInfo[]>(idempotent)),
+  list: defineWire(historyService, 'list', call<ScopedInput<object> | undefined, readonly HistoryInfo[]>(idempotent)),
   query: defineWire(
     historyService,
     'query',
-    call<Asked<HistoryQuery & { readonly valuesMax?: number }>, HistoryAnswer>(idempotent),
+    call<ScopedInput<HistoryQuery & { readonly valuesMax?: number }>, HistoryAnswer>(idempotent),
   ),
-  points: defineWire(historyService, 'points', call<Asked<HistorySelection & HistoryPaging>, Points>(idempotent)),
-  read: defineWire(historyService, 'read', stream<Asked<HistorySelection>, Points>()),
+  points: defineWire(historyService, 'points', call<ScopedInput<HistorySelection & HistoryPaging>, Points>(idempotent)),
+  read: defineWire(historyService, 'read', stream<ScopedInput<HistorySelection>, Points>()),
   entries: defineWire(
     historyService,
     'entries',
-    call<Asked<HistoryEntryQuery & HistoryPaging>, HistoryPage<HistoryEntry>>(idempotent),
+    call<ScopedInput<HistoryEntryQuery & HistoryPaging>, HistoryPage<HistoryEntry>>(idempotent),
   ),
-  write: defineWire(historyService, 'write', call<Asked<WriteRequest>, WriteResult>(idempotent)),
-  remove: defineWire(historyService, 'remove', call<Asked<{ readonly device: DeviceName }>>(idempotent)),
-  removeRange: onAbleNodes(
-    defineWire(historyService, 'removeRange', call<Asked<HistoryRemovedRange>, HistoryCorrected>()),
+  write: defineWire(historyService, 'write', call<ScopedInput<WriteRequest>, WriteResult>(idempotent)),
+  remove: defineWire(historyService, 'remove', call<ScopedInput<{ readonly device: DeviceName }>>(idempotent)),
+  removeRange: onCapableNodes(
+    defineWire(historyService, 'removeRange', call<ScopedInput<HistoryRemovedRange>, HistoryCorrected>()),
   ),
-  move: onAbleNodes(defineWire(historyService, 'move', call<Asked<HistoryMove>, HistoryCorrected>())),
+  move: onCapableNodes(defineWire(historyService, 'move', call<ScopedInput<HistoryMove>, HistoryCorrected>())),
   compact: defineWire(historyService, 'compact', call<undefined, readonly string[]>(idempotent)),
 };
 
@@ -99,10 +99,10 @@ export const historyContract = contractOf(
  * Routes a method only to nodes that implement it, since older releases do not. The call throws `incompatible` if there
  * is none.
  */
-function onAbleNodes<W extends Wire>(wire: W): W {
+function onCapableNodes<W extends Wire>(wire: W): W {
   const findAble: Wire['findAble'] = async (_input, instances) => {
-    const able = findCapable(await instances(), byMethod(wire.name));
-    if (able.length > 0) return able;
+    const capable = findCapable(await instances(), byMethod(wire.name));
+    if (capable.length > 0) return capable;
     throw new ClusterError('incompatible', 'no node can correct a history: upgrade the nodes first', { ran: false });
   };
   return { ...wire, findAble };

@@ -1,12 +1,12 @@
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
-import type { KeptAnswers } from './kept-answers.js';
+import type { StoredResponses } from './kept-answers.js';
 
 /**
  * Stores the responses of calls with an idempotency key in the registry, and replays them to retries. The first such
  * call starts the feature.
  */
-export const idempotency: Feature<KeptAnswers, unknown, unknown> = defineFeature({
+export const idempotency: Feature<StoredResponses, unknown, unknown> = defineFeature({
   name: 'idempotency',
   uses: [registry],
   startsWhileDraining: true,

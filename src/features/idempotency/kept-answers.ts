@@ -38,9 +38,9 @@ import {
   type Step,
   toClaimPath,
 } from './machine/bucket.js';
-import { valueToText } from './value-to-text.js';
+import { toCanonicalString } from './value-to-text.js';
 
-export interface KeptAnswersParts extends Pick<NodeEnvironment, 'clock' | 'secrets' | 'logger' | 'metrics'> {
+export interface StoredResponsesDeps extends Pick<NodeEnvironment, 'clock' | 'secrets' | 'logger' | 'metrics'> {
   readonly node: string;
   readonly registry: Registry;
   readonly contexts: Contexts | undefined;
@@ -81,16 +81,16 @@ const refusals = {
  * different input is rejected. A running handler is not cancelled with its caller, because a retry needs its real
  * outcome.
  */
-export class KeptAnswers {
-  readonly #parts: KeptAnswersParts;
+export class StoredResponses {
+  readonly #deps: StoredResponsesDeps;
   /** The abort controllers of the running handlers. */
   readonly #running = new Set<AbortController>();
   readonly #log: LimitedLog;
   #isStopped = false;
 
-  constructor(parts: KeptAnswersParts) {
-    this.#parts = parts;
-    this.#log = new LimitedLog(parts.logger, parts.clock, 1);
+  constructor(deps: StoredResponsesDeps) {
+    this.#deps = deps;
+    this.#log = new LimitedLog(deps.logger, deps.clock, 1);
   }
 
   /** Replays the stored response of a call, or runs its handler and stores the response. Implements `ResponseStore`. */
@@ -104,7 +104,7 @@ export class KeptAnswers {
       if (step.kind !== 'run' && step.kind !== 'wait') return this.#replay(step.kind, step.text);
       if (step.kind === 'run' && (await this.#begin(attempt, bucket))) return this.#run(attempt, call);
       do await this.#pause(round++);
-      while (!signal.aborted && (await this.#parts.registry.get(toClaimPath(attempt.path))) !== undefined);
+      while (!signal.aborted && (await this.#deps.registry.get(toClaimPath(attempt.path))) !== undefined);
     }
   }
 
@@ -115,7 +115,7 @@ export class KeptAnswers {
 
   #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
     const input = isPlainDataSchema(method.input) ? toEncodable(given) : toComparable(given);
-    const { secrets, contexts } = this.#parts;
+    const { secrets, contexts } = this.#deps;
     const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
     const meta = contexts?.current()?.meta ?? readMeta(headers);
@@ -130,21 +130,21 @@ export class KeptAnswers {
     return {
       path: `${root}/${hashText(name) % bucketCount}/${name}`,
       id: toName(secrets.randomBytes(9)),
-      input: hash(textToBytes(valueToText(request, hash))),
+      input: hash(textToBytes(toCanonicalString(request, hash))),
       idempotent: method.idempotent,
       keepMs: method.keepAnswersMs,
     };
   }
 
   async #read({ path }: Attempt): Promise<Bucket> {
-    const { registry, clock } = this.#parts;
-    const folder = path.slice(0, path.lastIndexOf('/'));
-    const { entries } = await registry.list(folder);
-    return new Bucket(folder, entries, clock.wallMs(), cautiousMs(clock));
+    const { registry, clock } = this.#deps;
+    const bucketPath = path.slice(0, path.lastIndexOf('/'));
+    const { entries } = await registry.list(bucketPath);
+    return new Bucket(bucketPath, entries, clock.wallMs(), cautiousMs(clock));
   }
 
   async #begin(attempt: Attempt, bucket: Bucket): Promise<boolean> {
-    const { registry, node } = this.#parts;
+    const { registry, node } = this.#deps;
     const session = await registry.session();
     try {
       return await this.#commit(attempt, bucket, bucket.begin(attempt, session.id, node));
@@ -156,10 +156,10 @@ export class KeptAnswers {
   }
 
   async #commit(attempt: Attempt, bucket: Bucket, commit: RegistryCommit): Promise<boolean> {
-    const { committed } = await this.#parts.registry.commit(commit);
+    const { committed } = await this.#deps.registry.commit(commit);
     const count = committed ? bucket.listEvicted(attempt).length : 0;
     if (count === 0) return committed;
-    idempotencyMetrics.evicted.in(this.#parts.metrics).add(count);
+    idempotencyMetrics.evicted.in(this.#deps.metrics).add(count);
     this.#log.warn(
       'the store of idempotency keys is full and evicts the oldest, so a late repetition runs its handler again; ' +
         'lower keepAnswersMs of busy services, or return smaller answers',
@@ -178,7 +178,7 @@ export class KeptAnswers {
     try {
       value = await this.#runLimited(call);
     } catch (thrown) {
-      await this.#end(attempt, isNotExecuted(thrown) ? undefined : thrownToOutcome(thrown, this.#parts.node));
+      await this.#end(attempt, isNotExecuted(thrown) ? undefined : thrownToOutcome(thrown, this.#deps.node));
       throw thrown;
     }
     await this.#end(attempt, valueToOutcome(value));
@@ -187,7 +187,7 @@ export class KeptAnswers {
 
   /** Runs the handler with a time limit, so that a handler that hangs does not hold its claim forever. */
   async #runLimited({ run, context, method }: KeyedCall): Promise<unknown> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const untilMs = after(clock.now(), Math.max(runMsMin, Math.min(context.remainingMs(), method.keepAnswersMs)));
     const abort = new AbortController();
     const { signal } = abort;
@@ -207,7 +207,7 @@ export class KeptAnswers {
   #replay(kind: Exclude<Step['kind'], 'run' | 'wait'>, text = ''): unknown {
     if (kind === 'value') return codec.decode(base64ToBytes(text));
     if (kind === 'declared' || kind === 'error') {
-      const error = readErrorBody({ data: textToBytes(text), node: this.#parts.node, ran: true, code: 'remote' });
+      const error = readErrorBody({ data: textToBytes(text), node: this.#deps.node, ran: true, code: 'remote' });
       throw kind === 'declared' ? error : markReplayed(error);
     }
     const [code, message] = refusals[kind];
@@ -223,7 +223,7 @@ export class KeptAnswers {
   }
 
   async #store(attempt: Attempt, outcome: Outcome | undefined, onFailure: () => void): Promise<void> {
-    const { registry, clock, logger } = this.#parts;
+    const { registry, clock, logger } = this.#deps;
     const untilMs = clock.now() + attempt.keepMs;
     // A claim that is left behind would block its key, so the deadline applies only once the session has ended.
     for (let round = 0; !this.#isStopped && (clock.now() < untilMs || registry.state !== 'lost'); round += 1) {
@@ -241,7 +241,7 @@ export class KeptAnswers {
   }
 
   #pause(round: number, error?: unknown): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     return sleep(clock, retryPauseMs(clock, { budget: 'kept answers', pause: backoff }, error, round + 1));
   }
 }
@@ -251,12 +251,12 @@ export class KeptAnswers {
  * fields could hide a difference, so it must have `toJSON` or a registered class.
  */
 function toComparable(input: unknown): unknown {
-  const fault = findDataError(input, (one) =>
+  const dataError = findDataError(input, (one) =>
     hasToJson(one) || findClassOf(one) !== undefined ? encodeInstance(one) : one,
   );
-  if (fault === undefined) return toEncodable(input);
+  if (dataError === undefined) return toEncodable(input);
   const rule = 'the input of a call with an idempotency key must be data, have toJSON, or be of a registered class';
-  throw new ClusterError('invalid-value', `${rule}: ${fault.why}`);
+  throw new ClusterError('invalid-value', `${rule}: ${dataError.why}`);
 }
 
 function toName(bytes: Uint8Array): string {

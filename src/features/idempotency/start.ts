@@ -1,8 +1,8 @@
 import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
-import { KeptAnswers } from './kept-answers.js';
+import { StoredResponses } from './kept-answers.js';
 
-export function start(host: FeatureHost): KeptAnswers {
+export function start(host: FeatureHost): StoredResponses {
   const { environment, name: node, clusterParts } = host;
-  return new KeptAnswers({ ...environment, node, registry: host.api(registry), contexts: clusterParts.contexts });
+  return new StoredResponses({ ...environment, node, registry: host.api(registry), contexts: clusterParts.contexts });
 }

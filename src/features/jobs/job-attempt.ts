@@ -17,22 +17,22 @@ import { retryDelayMs } from '../../base/time/backoff.js';
 import { headToRun } from './job-records.js';
 import type { RunHead } from './machine/job-queue.js';
 import { jobMetrics } from './job-metrics.js';
-import { aloneMs } from './machine/probation.js';
+import { isolationMs } from './machine/probation.js';
 import { readJobValue, resultToJobValue, toJobValue } from './job-values.js';
 
 /** Grace period for an aborted handler to end before its run is released. */
-export const abortMs = 2000;
+export const abortGraceMs = 2000;
 /**
  * How long after a handler has succeeded the node keeps trying to store its result, even if the registry session is
  * lost.
  */
-const lateMs = 600_000;
+const lateResultMsMax = 600_000;
 
 /**
  * Retry policy for an input that the schema rejects. A newer version of the program may accept it, so the pauses allow
  * five minutes for a deploy.
  */
-const refusals = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
+const rejectedInputRetry = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
 
 /** A run that this node has claimed, in the registry or in a stream. */
 export interface Grant {
@@ -52,7 +52,7 @@ type Outcome = RunRecord | EndedRecord;
 
 /**
  * One attempt of a run. `JobWorker` creates it for each claim, and it runs in two phases:
- * 1. `#decide` calls the handler, and returns the next record of the run: done, failed, or waiting for another attempt.
+ * 1. `#execute` calls the handler, and returns the next record of the run: done, failed, or waiting for another attempt.
  * 2. `#store` writes that record by compare-and-set on the claim's token, and retries while the registry session is
  *    valid.
  *
@@ -73,7 +73,7 @@ export class JobAttempt {
   /** The record of the claimed run, with the latest progress. */
   #record: RunRecord;
   /** The record to store if a proxy has abandoned the run, by `handBack` or `lose`. */
-  #givenUp: RunRecord | undefined;
+  #abandonedRecord: RunRecord | undefined;
   /** The latest progress write. Until it has begun, newer values share it. */
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
   /**
@@ -81,42 +81,42 @@ export class JobAttempt {
    */
   #isInputAccepted = false;
   /** True once the outcome is decided. The attempt can then no longer be aborted. */
-  #hasReturned = false;
+  #hasOutcome = false;
   /** How the handler ended, if it did so while the run was held. Otherwise it may have left its work undone. */
   #completion: 'fulfilled' | 'rejected' | undefined;
 
-  /** If `isWanted` is false, the run is put back without calling the handler. */
-  constructor(job: JobContext, grant: Grant, isWanted: boolean) {
+  /** If `isNeeded` is false, the run is put back without calling the handler. */
+  constructor(job: JobContext, grant: Grant, isNeeded: boolean) {
     this.token = grant.token;
     this.#job = job;
     this.#grant = grant;
     this.#record = headToRun(grant.head);
-    this.ended = (isWanted ? this.#decide() : Promise.resolve(this.#unseen))
+    this.ended = (isNeeded ? this.#execute() : Promise.resolve(this.#unattemptedRecord))
       .finally(onAbort(grant.session.lost, (reason) => this.abort(reason)))
       .then((outcome) => this.#store(outcome));
   }
 
   abort(reason: ClusterError): void {
-    if (!this.#hasReturned) this.#abort.abort(reason);
+    if (!this.#hasOutcome) this.#abort.abort(reason);
   }
 
   /** Aborts the handler because the store no longer has the claim. */
   revoke(): void {
-    if (!this.#hasReturned) {
+    if (!this.#hasOutcome) {
       this.abort(new ClusterError('cancelled', 'the run was cancelled, or this node no longer holds it'));
     }
   }
 
   /** The record that puts the run back as if this attempt had never begun. */
-  get #unseen(): RunRecord {
+  get #unattemptedRecord(): RunRecord {
     return { ...this.#record, attempt: this.#record.attempt - 1 };
   }
 
   get #isHeld(): boolean {
-    return this.#grant.session.isValid && !this.#abort.signal.aborted && !this.#hasReturned;
+    return this.#grant.session.isValid && !this.#abort.signal.aborted && !this.#hasOutcome;
   }
 
-  async #decide(): Promise<Outcome> {
+  async #execute(): Promise<Outcome> {
     const { settings, clock } = this.#job;
     // The record already counts this attempt as a loss.
     const losses = countLosses(this.#record) - 1;
@@ -127,23 +127,23 @@ export class JobAttempt {
     await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
     timeout?.cancel();
     const isHeld = this.#isHeld;
-    if (!isHeld) await endsInTime(clock, abortMs, work);
+    if (!isHeld) await endsInTime(clock, abortGraceMs, work);
     endProbation?.();
-    if (timeout !== undefined && this.#abort.signal.reason === timeout.error) return this.#failTry(timeout.error);
+    if (timeout !== undefined && this.#abort.signal.reason === timeout.error) return this.#failAttempt(timeout.error);
     if (!isHeld) {
       this.#count('aborted');
-      return this.#givenUp ?? this.#putBack({ handovers: this.#record.handovers + 1 });
+      return this.#abandonedRecord ?? this.#putBack({ handovers: this.#record.handovers + 1 });
     }
     const [outcome] = await work;
     this.#completion = outcome.status;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
-    const mayWait = !this.#isInputAccepted && this.#record.handovers < refusals.countMax;
-    return mayWait ? this.#refuse(outcome.reason) : this.#failTry(outcome.reason);
+    const mayWait = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
+    return mayWait ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
   }
 
   #beginProbation(losses: number): (() => void) | undefined {
     const { settings, probation, name: job, logger } = this.#job;
-    const durationMs = aloneMs(losses, settings.takeoversMax);
+    const durationMs = isolationMs(losses, settings.takeoversMax);
     if (durationMs === 0) return undefined;
     const text = 'a run may have crashed its workers, so it is tried alone: its worker begins no other run meanwhile';
     logger.warn(text, { job, id: this.#record.id, losses, durationMs });
@@ -151,12 +151,12 @@ export class JobAttempt {
   }
 
   /** Puts back a run whose input was rejected. No handler has run, so this does not count as a failure. */
-  #refuse(error: unknown): Outcome {
+  #deferRejectedInput(error: unknown): Outcome {
     const { logger, clock } = this.#job;
     const { handovers } = this.#record;
     this.#count('retried');
     logger.warn('a schema refused the input of a job; the run waits for a newer version', this.#describe(error));
-    const dueAtMs = clock.wallMs() + retryDelayMs(refusals, handovers);
+    const dueAtMs = clock.wallMs() + retryDelayMs(rejectedInputRetry, handovers);
     return this.#putBack({ handovers: handovers + 1, dueAtMs, refusal: errorToText(error) });
   }
 
@@ -184,8 +184,8 @@ export class JobAttempt {
     const isHeld = (): boolean => this.#isHeld;
     const { condition } = this.#grant;
     const controls = {
-      handBack: () => this.#giveUp(this.#unseen),
-      lose: () => this.#giveUp(this.#putBack({})),
+      handBack: () => this.#abandon(this.#unattemptedRecord),
+      lose: () => this.#abandon(this.#putBack({})),
       ended: this.ended,
     };
     const run: ActiveJobRun = {
@@ -194,7 +194,7 @@ export class JobAttempt {
       attempt,
       token: this.token,
       signal: this.#abort.signal,
-      progress: (value) => this.#report(value),
+      progress: (value) => this.#reportProgress(value),
       get condition() {
         return condition();
       },
@@ -221,13 +221,15 @@ export class JobAttempt {
   async #succeed(returned: unknown): Promise<Outcome> {
     const { name, output } = this.#job;
     try {
-      return this.#keep(output === undefined ? returned : await checkValue(output, returned, `the result of ${name}`));
+      return this.#endWithResult(
+        output === undefined ? returned : await checkValue(output, returned, `the result of ${name}`),
+      );
     } catch (error) {
       return this.#fail(error);
     }
   }
 
-  #keep(result: unknown): Outcome {
+  #endWithResult(result: unknown): Outcome {
     try {
       const { json, packed } = resultToJobValue(result, isPlainDataSchema(this.#job.output));
       return this.#end({ state: 'done', result: json, packed });
@@ -237,7 +239,7 @@ export class JobAttempt {
     }
   }
 
-  #failTry(thrown: unknown): Outcome {
+  #failAttempt(thrown: unknown): Outcome {
     const { logger, clock, settings } = this.#job;
     const failures = this.#record.failures + 1;
     if (failures >= settings.retry.attempts) return this.#fail(thrown);
@@ -262,13 +264,13 @@ export class JobAttempt {
     return { id, attempt, node, endedAtMs: clock.wallMs(), ...outcome };
   }
 
-  #giveUp(record: RunRecord): void {
+  #abandon(record: RunRecord): void {
     if (!this.#isHeld) return;
-    this.#givenUp = record;
+    this.#abandonedRecord = record;
     this.abort(new ClusterError('cancelled', 'the worker of the run is gone'));
   }
 
-  #report(value: unknown): Promise<void> {
+  #reportProgress(value: unknown): Promise<void> {
     this.#record = { ...this.#record, progress: toJobValue('the progress of a run', value).json };
     if (this.#progress?.hasBegun === false) return this.#progress.stored;
     const write = async (): Promise<void> => {
@@ -286,12 +288,12 @@ export class JobAttempt {
   async #store(outcome: Outcome): Promise<boolean> {
     const { session, settle, head } = this.#grant;
     const { clock, calls, store, faults, name } = this.#job;
-    this.#hasReturned = true;
+    this.#hasOutcome = true;
     const change = this.#toChange(outcome);
     // Only a success is stored late. The outage itself may have made the handler throw, and that must not use up an
     // attempt.
     const mayBeLate = this.#completion === 'fulfilled';
-    const untilMs = mayBeLate ? clock.now() + lateMs : -Infinity;
+    const untilMs = mayBeLate ? clock.now() + lateResultMsMax : -Infinity;
     const isStored = await this.#persist(
       'outcome',
       () => session.isValid || (calls.isRunning && clock.now() < untilMs),
@@ -308,12 +310,12 @@ export class JobAttempt {
     return { key: this.#grant.head.key, expected: 'claimed', version: this.token, record };
   }
 
-  #persist<T>(what: string, isWanted: () => boolean, write: () => Promise<T>): Promise<T | undefined> {
+  #persist<T>(what: string, isNeeded: () => boolean, write: () => Promise<T>): Promise<T | undefined> {
     const { clock, logger } = this.#job;
     const onRetry = (error: unknown, attempt: number): void => {
       if (attempt === 1) logger.warn(`the ${what} of a job is not stored yet`, this.#describe(error));
     };
-    return retryWhile(clock, { budget: 'jobs', pause: 500, isWanted, onRetry }, write);
+    return retryWhile(clock, { budget: 'jobs', pause: 500, isWanted: isNeeded, onRetry }, write);
   }
 
   #describe(error: unknown): Readonly<Record<string, unknown>> {

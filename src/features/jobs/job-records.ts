@@ -15,7 +15,7 @@ export const jobsRoot = '/jobs';
  */
 export const sizesRoot = '/jobs/%sizes';
 /** Number of paths over which the ended runs of a job are spread, so that the cleaner lists only a few at a time. */
-export const shards = 64;
+export const shardCount = 64;
 /**
  * The name of the *blocker*, a dummy worker with room for all runs. Workers of earlier releases assign every run to it,
  * so they claim none.
@@ -74,7 +74,7 @@ export class JobPaths {
   }
 
   ended(key: string): string {
-    return `${this.shard(hashText(key) % shards)}/${key}`;
+    return `${this.shard(hashText(key) % shardCount)}/${key}`;
   }
 }
 
@@ -98,16 +98,16 @@ export function putRecord(path: string, record: Parameters<typeof recordToText>[
  * end of a delay change only the head.
  */
 export function headToRun({ key, body, attempt, atMs }: RunHead): RunRecord {
-  return { ...known(key, findRun(String(body))), attempt, dueAtMs: atMs };
+  return { ...requireKnownFormat(key, findRun(String(body))), attempt, dueAtMs: atMs };
 }
 
 /** The record of an ended run whose body is loaded. */
 export function headToEnded({ key, body }: RunHead): EndedRecord {
-  return known(key, findEnded(String(body)));
+  return requireKnownFormat(key, findEnded(String(body)));
 }
 
 /** Returns a parsed record, or throws `incompatible` if it could not be parsed. */
-export function known<T>(path: string, record: T | undefined): T {
+export function requireKnownFormat<T>(path: string, record: T | undefined): T {
   if (record !== undefined) return record;
   throw new ClusterError('incompatible', `${path} has an unknown format: upgrade this node, or delete the key`);
 }

@@ -38,7 +38,7 @@ export class JobSchedule {
   readonly source: readonly [at: string, timeZone: string, definedAtMs: number];
   readonly #cron: Cron;
   /** The last result of the cron library, cached because it is slow with time zones. */
-  #known = { afterMs: Infinity, nextMs: Infinity };
+  #cached = { afterMs: Infinity, nextMs: Infinity };
 
   /** Throws `invalid-options` for an invalid expression or time zone. */
   constructor(at: string, timeZone: string, nowMs: number) {
@@ -67,10 +67,10 @@ export class JobSchedule {
   }
 
   #next(afterMs: number): number {
-    if (afterMs < this.#known.afterMs || afterMs >= this.#known.nextMs) {
-      this.#known = { afterMs, nextMs: this.#cron.nextRun(timeToDate(afterMs))?.getTime() ?? Infinity };
+    if (afterMs < this.#cached.afterMs || afterMs >= this.#cached.nextMs) {
+      this.#cached = { afterMs, nextMs: this.#cron.nextRun(timeToDate(afterMs))?.getTime() ?? Infinity };
     }
-    return this.#known.nextMs;
+    return this.#cached.nextMs;
   }
 }
 

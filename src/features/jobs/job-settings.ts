@@ -3,7 +3,7 @@ import type { Retry } from '../../base/time/backoff.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { JobSchedule } from './job-schedule.js';
-import type { ClaimTerms } from './machine/job-rules.js';
+import type { ClaimLimits } from './machine/job-rules.js';
 import { jobFields, type JobOptions } from './options.js';
 
 /** The validated options of a job, with defaults applied. */
@@ -11,7 +11,7 @@ export interface JobSettings extends Required<
   Pick<Resolved<typeof jobFields>, 'lateMsMax' | 'concurrency' | 'takeoversMax' | 'keepMs'>
 > {
   readonly retry: Retry;
-  readonly rateLimit?: ClaimTerms['rateLimit'];
+  readonly rateLimit?: ClaimLimits['rateLimit'];
   readonly timeoutMs?: number;
   readonly schedule: JobSchedule | undefined;
 }

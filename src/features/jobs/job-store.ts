@@ -5,10 +5,10 @@ import { begun, ClusterError } from '../../base/errors.js';
 import type { RegistryEvent } from '../../state/registry/api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-deps.js';
-import { type JobPaths, known } from './job-records.js';
+import { type JobPaths, requireKnownFormat } from './job-records.js';
 import { isEndedState, type RunHead, type RunQuery } from './machine/job-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from './machine/run-records.js';
-import { Trials } from './machine/trials.js';
+import { IsolationTracker } from './machine/trials.js';
 import { EndedCleaner } from './registry/ended-cleaner.js';
 import { findEndedHead } from './registry/job-board.js';
 import { RegistryRuns } from './registry/registry-runs.js';
@@ -35,10 +35,10 @@ export class JobStore {
    * Tracks the isolated attempts of runs in the registry. It outlives the workers, because each HTTP poll is a new
    * worker.
    */
-  readonly isolations: Trials = new Trials();
+  readonly isolations: IsolationTracker = new IsolationTracker();
   readonly #deps: JobsDeps;
   /** A shared watch of the marker `moved`. */
-  readonly #mark$: Observable<RegistryEvent>;
+  readonly #movedMarker$: Observable<RegistryEvent>;
   #isMoved = false;
   #starts = 0;
 
@@ -49,7 +49,7 @@ export class JobStore {
     this.paths = this.keys.paths;
     this.stream = new StreamRuns(name, deps);
     this.cleaner = new EndedCleaner(name, this.keys, deps);
-    this.#mark$ = deps.registry.watch(this.paths.moved).pipe(share());
+    this.#movedMarker$ = deps.registry.watch(this.paths.moved).pipe(share());
   }
 
   /** False until this node has learned of the move. */
@@ -125,26 +125,26 @@ export class JobStore {
   }
 
   read(key: string): Promise<RunHead | undefined> {
-    return this.#ask((runs) => runs.read(key));
+    return this.#query((runs) => runs.read(key));
   }
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
-    return this.#ask((runs) => runs.list(query));
+    return this.#query((runs) => runs.list(query));
   }
 
   /** Waits until a run has ended. */
   async wait(key: string, signal: AbortSignal): Promise<RunHead> {
     const entry = this.#isMoved ? undefined : await this.#watchEnd(key, signal);
     if (entry === undefined || (await this.#checkMoved())) return this.stream.wait(key, signal);
-    return known(entry.path, findEndedHead(entry));
+    return requireKnownFormat(entry.path, findEndedHead(entry));
   }
 
   /** Waits for the ended record of a run in the registry. Resolves with `undefined` if the job moves to a stream. */
   #watchEnd(key: string, signal: AbortSignal): Promise<RegistryEntry | undefined> {
-    const undo: (() => void)[] = [];
+    const cleanups: (() => void)[] = [];
     return new Promise<RegistryEntry | undefined>((resolve, reject) => {
-      undo.push(onAbort(signal, reject));
-      for (const events of [this.#deps.registry.watch(this.paths.ended(key)), this.#mark$]) {
+      cleanups.push(onAbort(signal, reject));
+      for (const events of [this.#deps.registry.watch(this.paths.ended(key)), this.#movedMarker$]) {
         const watch = events.subscribe({
           next: (event) => {
             const entry =
@@ -155,20 +155,20 @@ export class JobStore {
           error: reject,
           complete: () => reject(new ClusterError('stopped', 'the node has stopped')),
         });
-        undo.push(() => watch.unsubscribe());
+        cleanups.push(() => watch.unsubscribe());
       }
     }).finally(() => {
-      for (const step of undo) step();
+      for (const step of cleanups) step();
     });
   }
 
   /**
    * Runs a query where the runs are. A result from the registry counts only if the job has still not moved afterwards.
    */
-  async #ask<T>(ask: (runs: RegistryRuns | StreamRuns) => Promise<T>): Promise<T> {
-    if (this.#isMoved) return ask(this.stream);
-    const answer = await ask(this.keys);
-    return (await this.#checkMoved()) ? ask(this.stream) : answer;
+  async #query<T>(query: (runs: RegistryRuns | StreamRuns) => Promise<T>): Promise<T> {
+    if (this.#isMoved) return query(this.stream);
+    const result = await query(this.keys);
+    return (await this.#checkMoved()) ? query(this.stream) : result;
   }
 
   async #checkMoved(): Promise<boolean> {

@@ -55,14 +55,15 @@ export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue
 /** Clones a value through JSON, but leaves the instances of registered classes as they are. */
 function toJsonWithInstances(result: unknown): unknown {
   // Instances pass through JSON as indexes into this list. So do strings, so that none is mistaken for an index.
-  const kept: unknown[] = [];
+  const preserved: unknown[] = [];
   const text = JSON.stringify(result, function keep(this: object, key, json: unknown) {
     const given: unknown = Reflect.get(this, key);
-    if (findClassOf(given) !== undefined) return String(kept.push(given));
+    if (findClassOf(given) !== undefined) return String(preserved.push(given));
     const isString = Object.prototype.toString.call(json) === '[object String]';
-    return isString ? String(kept.push(String(json))) : json;
+    return isString ? String(preserved.push(String(json))) : json;
   });
-  const restore = (_key: string, json: unknown): unknown => (typeof json === 'string' ? kept[Number(json) - 1] : json);
+  const restore = (_key: string, json: unknown): unknown =>
+    typeof json === 'string' ? preserved[Number(json) - 1] : json;
   return JSON.parse(text, restore);
 }
 

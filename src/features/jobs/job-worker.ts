@@ -9,7 +9,7 @@ import type { FoundLag } from '../../host/lags.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { CommitResult, RegistryEntry } from '../../state/registry/api/registry-backend.js';
-import { abortMs, type Grant, JobAttempt } from './job-attempt.js';
+import { abortGraceMs, type Grant, JobAttempt } from './job-attempt.js';
 import type { JobContext } from './job-context.js';
 import { checkSchedule } from './job-schedule.js';
 import { maySchedule } from './machine/job-rules.js';
@@ -22,9 +22,9 @@ import { StreamClaims } from './stream/stream-claims.js';
 /** Maximum sleep of the loop. Waking up retries failed calls, and detects a jump of the wall clock. */
 const tickMs = 1000;
 /** Interval at which one shard of ended runs is cleaned. */
-const cleanMs = 30_000;
+const cleanIntervalMs = 30_000;
 /** Time allowed for the watch to deliver a claim that was just committed. */
-const claimMs = 5000;
+const claimDeliveryMs = 5000;
 /** Time allowed for storing the outcomes of a lost session, before this worker may claim those runs again. */
 const catchUpMs = 5000;
 
@@ -48,12 +48,12 @@ export class JobWorker {
   readonly #board: JobBoard;
   readonly #onGone: () => void;
   /** The attempts with a claim in the registry, by run key. Each stays until the watch shows that its claim is gone. */
-  readonly #attempts = new Map<string, JobAttempt>();
+  readonly #registryAttempts = new Map<string, JobAttempt>();
   /**
    * All attempts that have not ended, with their sessions. This includes those that have lost their claim, and whose
    * handlers are in their grace period.
    */
-  readonly #unended = new Map<JobAttempt, RegistrySession>();
+  readonly #activeAttempts = new Map<JobAttempt, RegistrySession>();
   readonly #age = new WaitingAge();
   /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
   #stream: StreamClaims | undefined;
@@ -63,12 +63,12 @@ export class JobWorker {
   #session: RegistrySession | undefined;
   #cancelTimer: CancelTimer | undefined;
   /** The registry revision that the board reflects, or -1 before the first snapshot. */
-  #seen = -1;
+  #boardRevision = -1;
   /** The revision that the board must reach before the next commit. */
-  #awaited = 0;
+  #requiredRevision = 0;
   /** The revision of the schedule key that was last checked. */
-  #checkedSchedule = 0;
-  /** The last interval of `cleanMs` in which this worker has cleaned, or 0 if it never has. */
+  #checkedScheduleRevision = 0;
+  /** The last interval of `cleanIntervalMs` in which this worker has cleaned, or 0 if it never has. */
   #cleanRound = 0;
   /** The running `#work`. Undefined while the loop sleeps. */
   #step: Promise<void> | undefined;
@@ -135,13 +135,14 @@ export class JobWorker {
   async #work(): Promise<number> {
     const { registry, clock } = this.#job;
     const session = await registry.session();
-    if (session !== this.#session && this.#unended.size > 0) await endsInTime(clock, catchUpMs, this.#allEnded());
+    if (session !== this.#session && this.#activeAttempts.size > 0)
+      await endsInTime(clock, catchUpMs, this.#allEnded());
     this.#session = session;
-    if (this.#watch?.closed !== false && this.#leaving === undefined) this.#follow();
-    while (this.#seen >= this.#awaited && session.isValid && this.#leaving === undefined) {
-      if (this.#board.moved === undefined) this.#tendRegistry();
-      else this.#followStream(session);
-      const seen = this.#seen;
+    if (this.#watch?.closed !== false && this.#leaving === undefined) this.#startWatch();
+    while (this.#boardRevision >= this.#requiredRevision && session.isValid && this.#leaving === undefined) {
+      if (this.#board.moved === undefined) this.#maintainRegistry();
+      else this.#syncStream(session);
+      const seen = this.#boardRevision;
       const commit = findCommit(this.#job, this.#board, session.id, clock.now() - this.#changedAtMs >= tickMs);
       if (commit === undefined) {
         const nextMs = findNextMs(this.#job, this.#board);
@@ -150,8 +151,8 @@ export class JobWorker {
       }
       const result = await this.#commit(commit);
       this.#hasWarned = false;
-      if (result.committed) this.#awaited = result.revision;
-      else if (seen === this.#seen) break;
+      if (result.committed) this.#requiredRevision = result.revision;
+      else if (seen === this.#boardRevision) break;
     }
     return tickMs;
   }
@@ -159,23 +160,23 @@ export class JobWorker {
   async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
     const { registry, probation, name } = this.#job;
     // Reserve the probation until the attempt takes it over, so that no other job claims a run meanwhile.
-    const release = isAlone && probation.hold(name, claimMs);
+    const release = isAlone && probation.hold(name, claimDeliveryMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();
     return result;
   }
 
-  #follow(): void {
+  #startWatch(): void {
     const { registry, paths, clock } = this.#job;
     this.#watch = registry.watch(paths.live).subscribe({
       next: (event) => {
         this.#board.apply(event);
-        this.#seen = event.revision;
+        this.#boardRevision = event.revision;
         this.#changedAtMs = clock.now();
         if (this.#board.moved !== undefined) this.#job.store.noteMoved();
         // A registry that was restored from a backup has lower revisions.
-        if (event.type === 'snapshot') this.#awaited = 0;
-        this.#followClaims();
+        if (event.type === 'snapshot') this.#requiredRevision = 0;
+        this.#syncClaims();
         this.#checkSchedule();
         clock.afterTurn(() => this.#wake());
       },
@@ -184,11 +185,11 @@ export class JobWorker {
   }
 
   /** Revokes the attempts whose registry claims are gone, and starts attempts for new claims. */
-  #followClaims(): void {
-    for (const [key, attempt] of this.#attempts) {
+  #syncClaims(): void {
+    for (const [key, attempt] of this.#registryAttempts) {
       if (this.#board.claims.get(key)?.revision === attempt.token) continue;
       attempt.revoke();
-      this.#attempts.delete(key);
+      this.#registryAttempts.delete(key);
     }
     if (this.#leaving === undefined) this.#takeClaims(this.#board);
   }
@@ -199,7 +200,7 @@ export class JobWorker {
     for (const [key, claim] of claims) {
       const { path, revision: token, value } = claim;
       const isOwn = claim.session === session.id && value === this.#job.workerName;
-      if (!isOwn || this.#attempts.get(key)?.token === token) continue;
+      if (!isOwn || this.#registryAttempts.get(key)?.token === token) continue;
       const head = queue.get(key);
       if (head === undefined) {
         // The run moved to the stream before this node saw its claim.
@@ -208,7 +209,7 @@ export class JobWorker {
       }
       const settle = (change: RunChange): Promise<boolean> => this.#settle(change, session);
       const condition = () => ({ path, revision: token });
-      this.#attempts.set(key, this.#begin({ head, token, session, condition, settle }, true));
+      this.#registryAttempts.set(key, this.#begin({ head, token, session, condition, settle }, true));
     }
   }
 
@@ -235,44 +236,45 @@ export class JobWorker {
     await this.#job.registry.commit({ conditions: [{ path, revision }], writes: [{ type: 'delete', path }] });
   }
 
-  #begin(grant: Grant, isWanted: boolean): JobAttempt {
-    const attempt = new JobAttempt(this.#job, grant, isWanted && this.#leaving === undefined);
-    this.#unended.set(attempt, grant.session);
+  #begin(grant: Grant, isNeeded: boolean): JobAttempt {
+    const attempt = new JobAttempt(this.#job, grant, isNeeded && this.#leaving === undefined);
+    this.#activeAttempts.set(attempt, grant.session);
     void attempt.ended.then(() => {
-      this.#unended.delete(attempt);
+      this.#activeAttempts.delete(attempt);
       return this.#stream?.refresh();
     });
     return attempt;
   }
 
-  #followStream(session: RegistrySession): void {
-    this.#followClaims();
+  #syncStream(session: RegistrySession): void {
+    this.#syncClaims();
     if (this.#stream?.session === session) return this.#stream.refresh();
     const job = this.#job;
     this.#stream = new StreamClaims(job, session, {
-      begin: (grant, isWanted) => this.#begin(grant, isWanted),
-      getCapacity: () => (job.probation.job === undefined ? Math.max(0, job.concurrency - this.#attempts.size) : 0),
+      begin: (grant, isNeeded) => this.#begin(grant, isNeeded),
+      getCapacity: () =>
+        job.probation.job === undefined ? Math.max(0, job.concurrency - this.#registryAttempts.size) : 0,
     });
   }
 
   #checkSchedule(): void {
     const { schedule, moved } = this.#board;
-    if (schedule === undefined || moved !== undefined || schedule.revision === this.#checkedSchedule) return;
-    this.#checkedSchedule = schedule.revision;
+    if (schedule === undefined || moved !== undefined || schedule.revision === this.#checkedScheduleRevision) return;
+    this.#checkedScheduleRevision = schedule.revision;
     const record = findSchedule(schedule.value);
     if (record === undefined) this.#reportUnreadable(schedule.path);
     else checkSchedule(record, schedule.path, this.#job);
   }
 
   /** Housekeeping while the runs are in the registry: requests a move to a stream, and deletes old runs. */
-  #tendRegistry(): void {
+  #maintainRegistry(): void {
     const { store, settings, clock, workerName } = this.#job;
     const { queue, hasLegacyWorker } = this.#board;
     this.#age.measure(queue, clock.now());
     // A job that runs only on its schedule has at most two keys, which do not justify a stream.
     const isQueue = settings.schedule === undefined || queue.open.count > (maySchedule(queue) ? 0 : 1);
     if (isQueue && !hasLegacyWorker) store.stream.requestMove();
-    const round = Math.floor(clock.wallMs() / cleanMs);
+    const round = Math.floor(clock.wallMs() / cleanIntervalMs);
     if (round === this.#cleanRound || !this.#board.isCleaner(workerName)) return;
     // Skip the size limits in the first round: the runs may be about to move to a stream, which has room for more.
     store.cleaner.clean(round, settings.keepMs, this.#cleanRound > 0);
@@ -280,7 +282,7 @@ export class JobWorker {
   }
 
   async #allEnded(): Promise<void> {
-    await Promise.all(Array.from(this.#unended.keys(), ({ ended }) => ended));
+    await Promise.all(Array.from(this.#activeAttempts.keys(), ({ ended }) => ended));
   }
 
   async #stop(): Promise<void> {
@@ -289,8 +291,8 @@ export class JobWorker {
     // Time spent in an earlier `drain` counts towards `drainMs`.
     await endsInTime(clock, Math.max(0, sinceMs + drainMs - clock.now()), gone);
     const reason = new ClusterError('stopped', `this node no longer runs the job ${name}`);
-    for (const attempt of this.#unended.keys()) attempt.abort(reason);
-    await endsInTime(clock, abortMs + tickMs, gone);
+    for (const attempt of this.#activeAttempts.keys()) attempt.abort(reason);
+    await endsInTime(clock, abortGraceMs + tickMs, gone);
   }
 
   #leave(): { readonly sinceMs: number; readonly gone: Promise<void> } {
@@ -307,8 +309,8 @@ export class JobWorker {
     const left = this.#stream?.leave();
     await this.#step;
     this.#cancelTimer?.();
-    const isWanted = (): boolean => this.#session?.isValid === true;
-    const plan = { budget: 'jobs', pause: tickMs, isWanted, onRetry: (error: unknown) => this.#warn(error) };
+    const isNeeded = (): boolean => this.#session?.isValid === true;
+    const plan = { budget: 'jobs', pause: tickMs, isWanted: isNeeded, onRetry: (error: unknown) => this.#warn(error) };
     await retryWhile(clock, plan, async () => {
       await registry.delete(paths.node(workerName));
       // Put back the runs that this node has just claimed, without calling the handler.
@@ -316,8 +318,8 @@ export class JobWorker {
     });
     await left;
     // Outcomes that outlast their session must not prevent the job from being defined again.
-    await Promise.allSettled(Array.from(this.#unended, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
-    await endsInTime(clock, abortMs, this.#allEnded());
+    await Promise.allSettled(Array.from(this.#activeAttempts, ([{ ended }, { lost }]) => unlessAborted(ended, lost)));
+    await endsInTime(clock, abortGraceMs, this.#allEnded());
     // The watch was needed until now, because it delivers cancellations.
     this.#watch?.unsubscribe();
     this.#onGone();

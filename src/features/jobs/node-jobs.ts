@@ -72,17 +72,17 @@ export class NodeJobs implements Jobs {
   /** The workers by `<worker name>/<job>`. A stopped worker stays until its registry keys are gone. */
   readonly #workers = new Map<string, JobWorker>();
   readonly #probation: Probation;
-  readonly #faults: WarningLog;
+  readonly #warnings: WarningLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
   /** Number of proxies created so far, which makes their worker names unique. */
-  #proxies = 0;
+  #proxyCount = 0;
 
   constructor(deps: JobsDeps, leaders: QueueLeaders, lags: Lags) {
     this.leaders = leaders;
     this.#deps = deps;
     this.#probation = new Probation(deps.clock);
-    this.#faults = new WarningLog(deps.clock, deps.logger);
+    this.#warnings = new WarningLog(deps.clock, deps.logger);
     this.#removeLags = lags.add(() => [leaders, ...this.#workers.values()].flatMap((source) => source.findLags()));
   }
 
@@ -98,9 +98,9 @@ export class NodeJobs implements Jobs {
    * to its own.
    */
   defineProxy(name: string, options: JobOptions, handler: (run: ProxyRun) => unknown): ProxyJob {
-    this.#proxies += 1;
+    this.#proxyCount += 1;
     const worker = this.#addWorker(name, options, {
-      workerName: `${this.#deps.nodeName} #${this.#proxies}`,
+      workerName: `${this.#deps.nodeName} #${this.#proxyCount}`,
       // A proxy's runs cannot kill this process, so it does not share the node's probation.
       probation: new Probation(this.#deps.clock),
       handler: (run, controls) => handler(Object.assign(run, controls)),
@@ -127,7 +127,7 @@ export class NodeJobs implements Jobs {
         change = this.#toStart(run, headers);
         if (schema !== undefined) await checkValue(schema, toReceived(run.input), `the input of ${name}`);
       } catch (error) {
-        throw runs.length === 1 ? error : nameRun(error, run, keys.length);
+        throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
       }
       if (!firsts.has(change.key)) firsts.set(change.key, change);
       if (keys.push(change.key) % runsPerTurn === 0) await nextTurn(this.#deps.clock);
@@ -148,7 +148,7 @@ export class NodeJobs implements Jobs {
 
   /** The status of a run, with its input. Unlike `status`, it also finds the newest scheduled run by its id. */
   async info(job: Job, id: string): Promise<JobInfo | undefined> {
-    const head = await find(this.#storeOf(job), id);
+    const head = await findRunById(this.#storeOf(job), id);
     return head && headToInfo(head);
   }
 
@@ -188,7 +188,7 @@ export class NodeJobs implements Jobs {
     const { nodeName: node, clock } = this.#deps;
     const store = this.#storeOf(job);
     for (let tries = 0; tries < cancelTriesMax; tries += 1) {
-      const head = await find(store, id);
+      const head = await findRunById(store, id);
       if (head === undefined || isEndedState(head.state)) return false;
       const { key, version, attempt, claim } = head;
       const outcome = { state: 'failed', error: 'the run was cancelled', isCancelled: true } as const;
@@ -205,12 +205,12 @@ export class NodeJobs implements Jobs {
   async retry(job: Job, id: string, time: JobTime = {}): Promise<boolean> {
     const store = this.#storeOf(job);
     const dueAtMs = this.#findDueAtMs(time, 'retry');
-    const head = await find(store, id);
+    const head = await findRunById(store, id);
     if (head?.state !== 'failed' && head?.state !== 'cancelled') return false;
     const { run } = headToEnded(head);
     if (run === undefined) {
-      const text = `an earlier release has ended the run ${id} of ${store.name}, and kept no input: start it with a new id`;
-      throw new ClusterError('incompatible', text, { ran: false });
+      const message = `an earlier release has ended the run ${id} of ${store.name}, and kept no input: start it with a new id`;
+      throw new ClusterError('incompatible', message, { ran: false });
     }
     const key = head.key === lastScheduledKey ? scheduledKey : head.key;
     const record = { ...run, ...createRun(id, run.input), dueAtMs, progress: undefined };
@@ -295,7 +295,7 @@ export class NodeJobs implements Jobs {
       ...contract,
       ...own,
       store,
-      faults: this.#faults,
+      faults: this.#warnings,
       paths: store.paths,
       settings,
       concurrency: settings.concurrency,
@@ -317,7 +317,7 @@ export class NodeJobs implements Jobs {
  * Finds a run by its id. Scheduled runs are stored under fixed keys, but lists show their ids, so those keys are
  * checked too.
  */
-async function find(store: JobStore, id: string): Promise<RunHead | undefined> {
+async function findRunById(store: JobStore, id: string): Promise<RunHead | undefined> {
   for (const key of [keyOf(id), scheduledKey, lastScheduledKey]) {
     const head = await store.read(key);
     if (head !== undefined && headToInfo(head).id === id) return head;
@@ -325,7 +325,7 @@ async function find(store: JobStore, id: string): Promise<RunHead | undefined> {
   return undefined;
 }
 
-function nameRun(cause: unknown, run: unknown, index: number): ClusterError {
+function addRunToError(cause: unknown, run: unknown, index: number): ClusterError {
   const { code, message, details } = ClusterError.from(cause, 'invalid-value');
   const id = readField(run, 'id');
   const place = typeof id === 'string' ? `runs[${index}], id "${id.slice(0, 128)}"` : `runs[${index}]`;

@@ -9,7 +9,7 @@ import { page } from '../../host/operations/paging.js';
 import { defineWire } from '../../host/operations/wire.js';
 import type { JobPage } from './api.js';
 import { checkCounted } from './check-counted.js';
-import { cursorToWord, jobToLine, runToLine, runToLines, startToLine } from './commands/job-lines.js';
+import { quoteCursor, jobToLine, runToLine, runToLines, startToLine } from './commands/job-lines.js';
 import { listStates } from './job-states.js';
 import { priorityMax } from './options.js';
 import { jobsContract, type RunTime } from './wires.js';
@@ -93,7 +93,7 @@ export const operations = [
         after = found.next;
       }
       if (after !== undefined) {
-        work.terminal.note(`there are more runs: raise --limit, or add --after ${cursorToWord(after)}`);
+        work.terminal.note(`there are more runs: raise --limit, or add --after ${quoteCursor(after)}`);
       }
       return left === limit ? work.hint('no run matches') : undefined;
     },

@@ -5,22 +5,22 @@ import { checkCounted } from './check-counted.js';
 import { toListState } from './job-states.js';
 import type { NodeJobs } from './node-jobs.js';
 import { queueContract } from './stream/queue-contract.js';
-import { type AboutRun, jobsContract, type NewRun, type RunTime } from './wires.js';
+import { type RunRef, jobsContract, type NewRun, type RunTime } from './wires.js';
 
 /**
  * Serves the console and the command line, even while no node defines a job. A node with storage also serves the queues
  * in streams. The first call loads the feature.
  */
 export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs>): void {
-  const info = async ({ name, id }: AboutRun): Promise<JobInfo> => {
+  const info = async ({ name, id }: RunRef): Promise<JobInfo> => {
     const run = await (await load()).info(name, id);
     if (run !== undefined) return run;
     throw new ClusterError('not-found', `the job ${name} has no run ${id}; see scalebus job ls`);
   };
-  const confirm = async (about: AboutRun, isChanged: boolean, rule: string): Promise<JobInfo> => {
-    const run = await info(about);
+  const confirm = async (ref: RunRef, isChanged: boolean, rule: string): Promise<JobInfo> => {
+    const run = await info(ref);
     if (isChanged) return run;
-    throw new ClusterError('conflict', `the run ${run.id} of ${about.name} is ${toListState(run)}: ${rule}`);
+    throw new ClusterError('conflict', `the run ${run.id} of ${ref.name} is ${toListState(run)}: ${rule}`);
   };
   rpc.register(
     jobsContract,
@@ -44,12 +44,11 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
         const isNew = await jobs.startMany(name, runs.map(toStart));
         return hasNode ? { isNew } : { isNew, hasNoNode: true as const };
       },
-      cancel: async (about) =>
-        confirm(about, await (await load()).cancel(about.name, about.id), 'it has ended already'),
-      retry: async (about) =>
+      cancel: async (ref) => confirm(ref, await (await load()).cancel(ref.name, ref.id), 'it has ended already'),
+      retry: async (ref) =>
         confirm(
-          about,
-          await (await load()).retry(about.name, about.id, toTime(about)),
+          ref,
+          await (await load()).retry(ref.name, ref.id, toTime(ref)),
           'only a failed or cancelled run can start again, and scheduled runs never overlap',
         ),
     },

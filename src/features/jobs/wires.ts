@@ -3,7 +3,7 @@ import { idempotent } from '../../host/operations/wire.js';
 import type { JobInfo, JobListOptions, JobPage, JobSummary } from './api.js';
 
 /** Identifies one run. */
-export interface AboutRun {
+export interface RunRef {
   readonly name: string;
   readonly id: string;
 }
@@ -40,10 +40,10 @@ export const jobsContract = defineService('scalebus.jobs', {
   methods: {
     jobs: call<{ readonly partial?: boolean } | undefined, readonly JobSummary[]>(idempotent),
     runs: call<{ readonly name: string } & JobListOptions, JobPage>(idempotent),
-    info: call<AboutRun, JobInfo>(idempotent),
-    start: call<AboutRun & NewRun, StartedRun>(),
+    info: call<RunRef, JobInfo>(idempotent),
+    start: call<RunRef & NewRun, StartedRun>(),
     startMany: call<{ readonly name: string; readonly runs: readonly NewRun[] }, StartedRuns>(),
-    cancel: call<AboutRun, JobInfo>(),
-    retry: call<AboutRun & RunTime, JobInfo>(),
+    cancel: call<RunRef, JobInfo>(),
+    retry: call<RunRef & RunTime, JobInfo>(),
   },
 });

@@ -18,7 +18,7 @@ export class EarlyObjects implements KeyedObjects {
   /** The started feature. Set only once no call is waiting, so that later calls cannot overtake one. */
   #objects: NodeObjects | undefined;
   /** Number of calls that wait for the feature to start. */
-  #early = 0;
+  #waitingCalls = 0;
   readonly #call: NodeObjects['call'] = (address, name, input, options) =>
     this.#objects?.call(address, name, input, options) ?? this.#callEarly(address, name, input, options);
 
@@ -32,7 +32,7 @@ export class EarlyObjects implements KeyedObjects {
     // `defineObject` validates its arguments at run time.
     const type: ObjectType = Reflect.apply(defineObject, undefined, parts);
     const objects = await this.#load();
-    if (this.#early === 0) this.#objects = objects;
+    if (this.#waitingCalls === 0) this.#objects = objects;
     objects.define(type);
     return type;
   }
@@ -52,12 +52,12 @@ export class EarlyObjects implements KeyedObjects {
 
   async #callEarly(...[address, name, input, options]: Parameters<NodeObjects['call']>): Promise<unknown> {
     // Clone the input, because the caller may change it before the feature has loaded and encodes it.
-    const kept = cloneData(toPackable(input));
-    this.#early += 1;
+    const clonedInput = cloneData(toPackable(input));
+    this.#waitingCalls += 1;
     const objects = await this.#load();
-    this.#early -= 1;
-    if (this.#early === 0) this.#objects = objects;
-    return objects.call(address, name, kept, options);
+    this.#waitingCalls -= 1;
+    if (this.#waitingCalls === 0) this.#objects = objects;
+    return objects.call(address, name, clonedInput, options);
   }
 }
 

@@ -107,7 +107,7 @@ export class HostedType implements TypeContext {
       isLossless: merge !== undefined,
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
-      loaded: (slot) => this.#findReminders(slot),
+      loaded: (slot) => this.#scheduleReminders(slot),
       released: (slot) => this.#release(slot),
     });
   }
@@ -194,7 +194,7 @@ export class HostedType implements TypeContext {
     if (this.loadedCount > 0) this.#planSweep();
   }
 
-  #findReminders(slot: number): void {
+  #scheduleReminders(slot: number): void {
     for (const [key, record] of this.role.records(slot)) {
       const atMs = findReminderTime(record);
       if (atMs !== undefined) this.reminders.set(slot, key, atMs);

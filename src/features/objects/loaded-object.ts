@@ -228,8 +228,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       };
       const fail = (error: unknown): void => end(() => this.#undo(run, error));
       const onDeadline = (): void => {
-        const text = `${name} of ${this.#title} ran longer than methodMax, ${methodMsMax} ms`;
-        const late = new ClusterError('deadline-exceeded', text);
+        const message = `${name} of ${this.#title} ran longer than methodMax, ${methodMsMax} ms`;
+        const late = new ClusterError('deadline-exceeded', message);
         fail(late);
         run.abort?.abort(late);
       };
@@ -262,8 +262,8 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     const { wire } = this.type;
     run.isOver = true;
     try {
-      const answer = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
-      if (run.isRead && run.reminder === undefined) return { answer };
+      const response = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
+      if (run.isRead && run.reminder === undefined) return { answer: response };
       const conversions = countConversions();
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
       if (value !== undefined) run.checkCapacity(value);
@@ -274,7 +274,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       if (run.isDeleted) run.reminders = run.timers = nonePlanned;
       if (run.reminders !== this.reminders) this.#setReminders(run.reminders);
       if (run.timers !== this.timers) this.#setTimers(run.timers);
-      return { answer, change: { value } };
+      return { answer: response, change: { value } };
     } catch (error) {
       return this.#undo(run, error);
     }

@@ -5,7 +5,7 @@ import type { BusApi } from '../../cluster/bus/api.js';
 import type { RecordSide } from '../../state/placement/api.js';
 import type { TypeContext } from './type-context.js';
 
-export interface MergeParts {
+export interface MergeDeps {
   readonly type: TypeContext;
   readonly bus: Pick<BusApi, 'publish'>;
   readonly merge: ((newer: unknown, older: unknown) => unknown) | undefined;
@@ -17,19 +17,19 @@ export interface MergeParts {
  * Resolves the conflict of an object that several sides of a partition have changed. Without a successful `merge`, the
  * newest state wins, and the others are published as events. Never throws.
  */
-export function mergeObject(parts: MergeParts, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
-  const { type } = parts;
+export function mergeObject(deps: MergeDeps, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
+  const { type } = deps;
   const [newest, ...others] = sides;
   if (newest === undefined) return undefined;
   let failure: unknown;
   try {
-    if (parts.merge !== undefined) return mergeRecords(type, parts.merge, sides);
+    if (deps.merge !== undefined) return mergeRecords(type, deps.merge, sides);
   } catch (error) {
     type.reportBug('merge', key, error);
     failure = error;
   }
   const losers = others.filter(({ value }) => !sameBytes(value, newest.value));
-  if (losers.length > 0) parts.dropped?.();
+  if (losers.length > 0) deps.dropped?.();
   for (const { value } of losers) {
     type.counts.conflict += 1;
     type.report(
@@ -39,14 +39,14 @@ export function mergeObject(parts: MergeParts, key: string, sides: readonly Reco
     );
     // Publish later, because subscribers may call objects, which is not allowed inside placement.
     const records = [new Uint8Array(newest.value), new Uint8Array(value)];
-    type.clock.afterTurn(() => publishConflict(parts, key, records));
+    type.clock.afterTurn(() => publishConflict(deps, key, records));
   }
   return newest.value;
 }
 
 function mergeRecords(
   type: TypeContext,
-  merge: NonNullable<MergeParts['merge']>,
+  merge: NonNullable<MergeDeps['merge']>,
   sides: readonly RecordSide[],
 ): Uint8Array {
   const records = sides.map(({ value }) => type.wire.readRecord(value));
@@ -61,10 +61,10 @@ function mergeRecords(
   return merged;
 }
 
-function publishConflict({ type, bus }: MergeParts, key: string, records: readonly Uint8Array[]): void {
+function publishConflict({ type, bus }: MergeDeps, key: string, records: readonly Uint8Array[]): void {
   try {
-    const [kept, dropped] = records.map((record) => type.wire.readRecord(record).state);
-    bus.publish(`/objects/${topicSegment(type.name)}/conflict`, { key, kept, dropped });
+    const [winner, dropped] = records.map((record) => type.wire.readRecord(record).state);
+    bus.publish(`/objects/${topicSegment(type.name)}/conflict`, { key, kept: winner, dropped });
   } catch (error) {
     type.report('the dropped state of an object could not be published', key, error);
   }

@@ -53,7 +53,7 @@ export class MethodRun implements KeyedObject<unknown> {
   }
 
   async save(): Promise<void> {
-    const { wire, role, reminders: alarms } = this.#change();
+    const { wire, role, reminders: alarms } = this.#checkWritable();
     // The running reminder stays in the record until its method has succeeded.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
     const record = wire.writeRecord({ state: this.state, reminders });
@@ -65,32 +65,32 @@ export class MethodRun implements KeyedObject<unknown> {
   /** Throws `disk-full` if the record would grow while the state store is full. */
   checkCapacity(record: Uint8Array): void {
     const { role } = this.#owner.type;
-    const fault = role.findRoomFault?.(this.#owner.slot);
-    if (fault !== undefined && record.length > (role.read(this.key)?.length ?? 0)) throw fault;
+    const error = role.findRoomFault?.(this.#owner.slot);
+    if (error !== undefined && record.length > (role.read(this.key)?.length ?? 0)) throw error;
   }
 
   delete(): void {
-    this.#change();
+    this.#checkWritable();
     this.isDeleted = true;
   }
 
   setReminder(method: unknown, schedule: ObjectSchedule): void {
-    const { clock } = this.#change();
+    const { clock } = this.#checkWritable();
     this.reminders = withCall(this.reminders, this.#plan(method, schedule, clock.wallMs()));
   }
 
   clearReminder(name: string): void {
-    this.#change();
+    this.#checkWritable();
     this.reminders = withoutCall(this.reminders, name);
   }
 
   setTimer(method: unknown, schedule: ObjectSchedule): void {
-    const { clock } = this.#change();
+    const { clock } = this.#checkWritable();
     this.timers = withCall(this.timers, this.#plan(method, schedule, clock.now()));
   }
 
   clearTimer(name: string): void {
-    this.#change();
+    this.#checkWritable();
     this.timers = withoutCall(this.timers, name);
   }
 
@@ -101,7 +101,7 @@ export class MethodRun implements KeyedObject<unknown> {
     return meta === undefined || Object.keys(meta).length === 0 ? call : { ...call, meta };
   }
 
-  #change(): TypeContext {
+  #checkWritable(): TypeContext {
     this.#checkRunning();
     if (this.isRead) throw new ClusterError('invalid-options', 'a read cannot change its object: move it to methods');
     return this.#owner.type;

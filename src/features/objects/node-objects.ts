@@ -72,9 +72,9 @@ export class NodeObjects {
    */
   async handOver(drainMs: number): Promise<void> {
     const roles = Array.from(this.types.values(), ({ role }) => role);
-    const canGoOn = ({ name, isStrict }: PlacedRole): boolean =>
+    const othersCanServe = ({ name, isStrict }: PlacedRole): boolean =>
       this.#deps.placement.explain(name, 'any').ranked.length > (isStrict ? 2 : 1);
-    await Promise.all(roles.filter(canGoOn).map((role) => role.leave(drainMs)));
+    await Promise.all(roles.filter(othersCanServe).map((role) => role.leave(drainMs)));
   }
 
   #addHeaders(call: Uint8Array): Uint8Array {
@@ -86,12 +86,12 @@ export class NodeObjects {
   #callWith({ role, key, body }: KeyCall, options: ObjectCallOptions): Promise<Uint8Array> {
     checkOptionNames(options, optionNames, 'a call, which takes one input and then options,');
     const { repeat = false } = options;
-    const askedMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
-    checkNumber('timeoutMs', askedMs, 1, 0x7fff_ffff);
+    const requestedMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
+    checkNumber('timeoutMs', requestedMs, 1, 0x7fff_ffff);
     checkFlag('repeat', repeat);
     const { contexts } = this.#deps;
     const signal = contexts?.joinSignal(options.signal) ?? options.signal;
-    const timeoutMs = contexts?.limitMs(askedMs) ?? askedMs;
+    const timeoutMs = contexts?.limitMs(requestedMs) ?? requestedMs;
     if (timeoutMs === 0) throw new ClusterError('deadline-exceeded', `no time is left to call ${role}`, { ran: false });
     const request = { role, key, body, ordered: true, timeoutMs, repeat };
     if (signal === undefined) return this.#deps.placement.call(request);

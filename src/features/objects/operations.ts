@@ -45,7 +45,7 @@ export const operations = [
     wire: info,
     http: 'GET /api/objects/{type}',
     right: ['view', 'objects'],
-    answer: (input, { invoke }) => askOwner((at) => invoke(info, input, at)),
+    answer: (input, { invoke }) => queryOwner((at) => invoke(info, input, at)),
     commands: ['objects info'],
   }),
   defineCommand({
@@ -54,7 +54,7 @@ export const operations = [
     run: async (work, { type, key }) => {
       const rows = await rowsOfType(work, type);
       if (key === undefined) return rows.forEach((row) => work.print(row, rowToLine(row)));
-      const found = await askOwner((at) => work.call(info, { type, key }, { node: rows[0].node, ...at }));
+      const found = await queryOwner((at) => work.call(info, { type, key }, { node: rows[0].node, ...at }));
       return work.print({ type, key, ...found }, objectToLines(found));
     },
   }),
@@ -72,10 +72,10 @@ export const operations = [
     usage: 'objects call <type> <key> <method> [input]',
     summary: 'call a method of an object',
     run: async (work, { type, key, method, input }) => {
-      const asked = { type, key, method, input: work.toValue(input) };
+      const request = { type, key, method, input: work.toValue(input) };
       const { name } = work.guest.host;
       const node = (await work.nodesOf(service)).includes(name) ? name : (await rowsOfType(work, type))[0].node;
-      work.terminal.line(toJson((await work.call(callObject, asked, { node })) ?? null));
+      work.terminal.line(toJson((await work.call(callObject, request, { node })) ?? null));
     },
   }),
 ];
@@ -84,15 +84,15 @@ export const operations = [
 export const objectsContract = contractOf(service, operations);
 
 /** Queries any node for the owner of an object, and then the owner, because only the owner knows what is stored. */
-async function askOwner(ask: (at: { readonly node?: string }) => Promise<ObjectInfo>): Promise<ObjectInfo> {
-  const seen = await ask({});
-  return seen.owner === undefined ? seen : ask({ node: seen.owner });
+async function queryOwner(query: (at: { readonly node?: string }) => Promise<ObjectInfo>): Promise<ObjectInfo> {
+  const seen = await query({});
+  return seen.owner === undefined ? seen : query({ node: seen.owner });
 }
 
 /** Reads the types from all nodes. A node that does not respond is reported, and the others are still shown. */
-async function readRows({ call: ask, nodesOf, terminal }: GuestCommandRuntime): Promise<readonly TypeRow[]> {
-  const answers = (await nodesOf(service)).map((node) =>
-    ask(types, undefined, { node }).then(
+async function readRows({ call: query, nodesOf, terminal }: GuestCommandRuntime): Promise<readonly TypeRow[]> {
+  const responses = (await nodesOf(service)).map((node) =>
+    query(types, undefined, { node }).then(
       (found) => found.map((one) => Object.assign({ node }, one)),
       (error: unknown) => {
         terminal.note(`node ${node} did not answer: ${errorText(error)}`);
@@ -100,7 +100,7 @@ async function readRows({ call: ask, nodesOf, terminal }: GuestCommandRuntime): 
       },
     ),
   );
-  return (await Promise.all(answers)).flat().toSorted((left, right) => left.type.localeCompare(right.type));
+  return (await Promise.all(responses)).flat().toSorted((left, right) => left.type.localeCompare(right.type));
 }
 
 async function rowsOfType(work: GuestCommandRuntime, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {

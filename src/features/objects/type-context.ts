@@ -36,7 +36,7 @@ export interface TypeContext {
   /** Decodes the stored record of an object, or creates that of a new one. */
   load(key: string): ObjectRecord;
   /** Logs an error that no caller receives. */
-  report(text: string, key: string, error: unknown): void;
+  report(message: string, key: string, error: unknown): void;
   /** Logs the stack of an error that user code has thrown, if it indicates a bug. */
   reportBug(method: string, key: string, error: unknown): void;
 }

@@ -10,7 +10,7 @@ const pauseMaxMs = 3000;
 /** Time after which a backup that nobody reads is ended, because its open files keep deleted data on the disk. */
 const idleMaxMs = 120_000;
 const backupsMax = 4;
-const pieceBytes = 0x10_0000;
+const chunkBytes = 0x10_0000;
 
 interface Backup extends DirectoryPause {
   cancelTimer: CancelTimer | undefined;
@@ -33,13 +33,13 @@ export class BackupSource {
       throw new ClusterError('overloaded', 'other backups are running; try again later');
     }
     this.#backups.set(id, { ...pause(), cancelTimer: undefined });
-    const files = await this.#keep(id, pauseMaxMs).files;
+    const files = await this.#renewTimeout(id, pauseMaxMs).files;
     return files.map(({ path, bytes }) => ({ path, bytes }));
   }
 
   /** Resumes the writes. Throws if the backup has already timed out. */
   resume(id: string): void {
-    this.#keep(id, idleMaxMs).resume();
+    this.#renewTimeout(id, idleMaxMs).resume();
   }
 
   async read({ id, file: index, at }: BackupRead): Promise<Uint8Array> {
@@ -47,8 +47,8 @@ export class BackupSource {
     const found = (await this.#backups.get(id)?.files)?.at(index);
     if (found === undefined) throw new ClusterError('not-found', `the backup has no file ${index}`);
     checkInteger('at', at, 0, found.bytes);
-    const piece = new Uint8Array(Math.min(pieceBytes, found.bytes - at));
-    if ((await found.file.read(piece, at)) === piece.length) return piece;
+    const chunk = new Uint8Array(Math.min(chunkBytes, found.bytes - at));
+    if ((await found.file.read(chunk, at)) === chunk.length) return chunk;
     throw new ClusterError('disk-failed', `${found.path} has become shorter during the backup`);
   }
 
@@ -70,7 +70,7 @@ export class BackupSource {
   }
 
   /** Restarts the timeout of a backup, and returns the backup. Throws if it has ended. */
-  #keep(id: string, durationMs: number): Backup {
+  #renewTimeout(id: string, durationMs: number): Backup {
     const backup = this.#backups.get(id);
     if (backup === undefined) {
       throw new ClusterError(

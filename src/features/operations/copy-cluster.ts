@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { type BackupFile, operate, type OperationsCaller } from './operations-contract.js';
+import { type BackupFile, invokeOnNode, type OperationsCaller } from './operations-contract.js';
 
 /** The nodes to copy, and where to write their files. */
 export interface ClusterCopy {
@@ -10,7 +10,7 @@ export interface ClusterCopy {
   readonly id: string;
   /** The timeout of each call. */
   readonly timeoutMs: number;
-  readonly write: (node: string, path: string, pieces: AsyncIterable<Uint8Array>) => Promise<void>;
+  readonly write: (node: string, path: string, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
 }
 
 /**
@@ -21,12 +21,12 @@ export async function copyCluster(copy: ClusterCopy): Promise<void> {
   const { caller, nodes, id, timeoutMs } = copy;
   const targets = nodes.map((node) => ({ node, timeoutMs }));
   try {
-    const lists = await Promise.all(targets.map((target) => operate(caller, target, 'beginBackup', id)));
-    await Promise.all(targets.map((target) => operate(caller, target, 'resumeWrites', id)));
+    const lists = await Promise.all(targets.map((target) => invokeOnNode(caller, target, 'beginBackup', id)));
+    await Promise.all(targets.map((target) => invokeOnNode(caller, target, 'resumeWrites', id)));
     await Promise.all(nodes.map((node, at) => copyNode(copy, node, lists[at] ?? [])));
   } finally {
     // A node that misses this call ends its backup after a timeout.
-    await Promise.allSettled(targets.map((target) => operate(caller, target, 'endBackup', id)));
+    await Promise.allSettled(targets.map((target) => invokeOnNode(caller, target, 'endBackup', id)));
   }
 }
 
@@ -38,20 +38,20 @@ async function copyNode(copy: ClusterCopy, node: string, files: readonly BackupF
         `the data directory of ${node} has the foreign file ${JSON.stringify(path)}; remove it`,
       );
     }
-    await copy.write(node, path, readPieces(copy, node, index, bytes));
+    await copy.write(node, path, readChunks(copy, node, index, bytes));
   }
 }
 
-async function* readPieces(
+async function* readChunks(
   { caller, id, timeoutMs }: ClusterCopy,
   node: string,
   file: number,
   bytes: number,
 ): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes;) {
-    const piece = await operate(caller, { node, timeoutMs }, 'readBackup', { id, file, at });
-    at += piece.length;
-    yield piece;
+    const chunk = await invokeOnNode(caller, { node, timeoutMs }, 'readBackup', { id, file, at });
+    at += chunk.length;
+    yield chunk;
   }
 }
 

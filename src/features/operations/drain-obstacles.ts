@@ -1,5 +1,5 @@
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { askCondition } from './legacy-condition.js';
+import { fetchCondition } from './legacy-condition.js';
 import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 
 /** The reasons why a drain has to wait. */
@@ -25,9 +25,9 @@ export async function findDrainObstacles(
   const rivals: string[] = [];
   const votes = new Map<string, NodeCondition['voters']>();
   const unreached = new Set<string>();
-  const ask = async (name: string): Promise<void> => {
+  const queryNode = async (name: string): Promise<void> => {
     try {
-      const condition = await askCondition(caller, name);
+      const condition = await fetchCondition(caller, name);
       unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
       for (const { node, reason } of condition.needed ?? []) if (node === drained) unsettled.push(reason);
       if (name !== drained && condition.isNextToStop) rivals.push(name);
@@ -37,7 +37,7 @@ export async function findDrainObstacles(
       unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
     }
   };
-  await Promise.all(instances.map(({ node: name }) => ask(name)));
+  await Promise.all(instances.map(({ node: name }) => queryNode(name)));
   // Voters that respond to this query over a link that they opened, but cannot be reached at their own address.
   const cutOff = members.filter(({ name, address }) => name !== drained && votes.has(name) && unreached.has(address));
   if (isVoteNeeded(votes.get(drained) ?? [], [...votes.values()], cutOff.length)) {

@@ -1,7 +1,7 @@
 import type { HostNode } from '../../host/host-node.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
-import { judgeMachine, readMachineFacts } from './machine-checks.js';
+import { judgeMachine, readMachineInfo } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
 import { compareVersions, describeVersion } from './version-checks.js';
@@ -29,7 +29,7 @@ export async function examineNode(
     );
   return [
     describeVersion(),
-    ...judgeMachine(await readMachineFacts()),
+    ...judgeMachine(await readMachineInfo()),
     compareVersions(rpc.instances(nodeServiceName)),
     ...(await Promise.all(clocks)),
     warnUnless(
@@ -39,10 +39,10 @@ export async function examineNode(
       'wait before you stop a node',
     ),
     ...healthOf({ parts }).weakPoints().map(weakPointToFinding),
-    ...healthOf({ parts }).list().map(concernToFinding),
+    ...healthOf({ parts }).list().map(warningToFinding),
   ];
 }
 
-function concernToFinding({ kind, subject, message, remedy }: Concern): Finding {
+function warningToFinding({ kind, subject, message, remedy }: Concern): Finding {
   return { check: subject, result: kind === 'at-risk' ? 'warning' : 'failed', text: message, advice: remedy };
 }

@@ -1,7 +1,7 @@
 /** Compatibility with nodes of release 0.2.0, which misreport the replicas of partitioned streams. */
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
 import type { StreamInfo } from '../../state/streams/api.js';
-import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';
+import { type NodeCondition, invokeOnNode, type OperationsCaller } from './operations-contract.js';
 import { describeUnreplicated, findUnreplicated } from './unreplicated-streams.js';
 
 const timeoutMs = 3000;
@@ -17,12 +17,12 @@ export interface CheckedCondition extends NodeCondition {
  * a partitioned stream, which never names one. So the leader of the first partition always reports a missing replica,
  * and the other leaders never do. This function checks their partitions instead.
  */
-export async function askCondition(
+export async function fetchCondition(
   caller: OperationsCaller,
   node: string,
   retries?: CallerRetries,
 ): Promise<CheckedCondition> {
-  const condition = await operate(caller, { node, timeoutMs, ...retries }, 'condition', undefined);
+  const condition = await invokeOnNode(caller, { node, timeoutMs, ...retries }, 'condition', undefined);
   if (condition.checksPartitions === true || condition.storage === 'none') return { ...condition, isCorrected: false };
   const partitioned = (await listStreams(caller, node)).filter(({ partitions }) => partitions !== undefined);
   const wrong = new Set(partitioned.map(describeUnreplicated));

@@ -32,16 +32,16 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   const stopped = (await findStrictStreams(keys, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
-  const givesUp = [
+  const losses = [
     ...new Set([...answers.flatMap(({ answer }) => answer), ...stopped].toSorted()),
     ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`),
   ];
-  const unasked = missing.map((one) => one.node);
-  if (!yes) return { node, isLost: false, givesUp, unasked };
+  const unresponsive = missing.map((one) => one.node);
+  if (!yes) return { node, isLost: false, givesUp: losses, unasked: unresponsive };
   refuseMember(host, node);
   await keys.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
-  host.parts.logger.warn('a node was declared lost for good', { node, givesUp });
-  return { node, isLost: true, givesUp, unasked };
+  host.parts.logger.warn('a node was declared lost for good', { node, givesUp: losses });
+  return { node, isLost: true, givesUp: losses, unasked: unresponsive };
 }
 
 /** Describes the data that this node would lose if `node` never came back. */

@@ -6,7 +6,7 @@ import { readFilesMax } from '../../io/transport/file-reserve.js';
 import { failure, type Finding, warnUnless } from './finding.js';
 
 /** Limits and measurements of this process. A field is `undefined` if the operating system does not report it. */
-export interface MachineFacts {
+export interface MachineInfo {
   readonly filesMax: number | undefined;
   readonly backlogMax: number | undefined;
   /** The processor cores that a container may use. */
@@ -16,7 +16,7 @@ export interface MachineFacts {
 }
 
 /** Reads the limits of the process, and measures the delay of the event loop. Takes half a second. */
-export async function readMachineFacts(): Promise<MachineFacts> {
+export async function readMachineInfo(): Promise<MachineInfo> {
   let loopDelayMs = 0;
   for (let count = 0; count < 50; count += 1) {
     const before = performance.now();
@@ -35,7 +35,7 @@ function readNumbers(path: string, pattern: RegExp): readonly number[] {
 }
 
 /** Compares the machine with what a node needs. */
-export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, year }: MachineFacts): Generator<Finding> {
+export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, year }: MachineInfo): Generator<Finding> {
   yield warnUnless(year >= 2026, 'clock', `the year is ${year}`, 'set the clock, and keep it right with NTP');
   yield warnUnless(
     loopDelayMs < 50,
@@ -72,12 +72,12 @@ export function* judgeMachine({ filesMax, backlogMax, cpuLimit, loopDelayMs, yea
 const networkFileSystems = new Set([0x6969, 0x517b, 0xff53_4d42, 0xfe53_4d42, 0x0102_1997]);
 
 /** Checks the disk of a data directory, which need not exist yet. It leaves no files behind. */
-export async function checkDataFolder(path: string): Promise<readonly Finding[]> {
-  let folder = resolve(path);
-  while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
+export async function checkDataDirectory(path: string): Promise<readonly Finding[]> {
+  let directory = resolve(path);
+  while (!existsSync(directory) && directory !== dirname(directory)) directory = dirname(directory);
   try {
-    const { type, bavail, blocks, bsize } = await statfs(folder);
-    const syncMs = await measureSync(folder);
+    const { type, bavail, blocks, bsize } = await statfs(directory);
+    const syncMs = await measureSync(directory);
     const isLocal = !networkFileSystems.has(type);
     return [
       warnUnless(
@@ -104,8 +104,8 @@ export async function checkDataFolder(path: string): Promise<readonly Finding[]>
   }
 }
 
-async function measureSync(folder: string): Promise<number> {
-  const own = await mkdtemp(join(folder, 'doctor-'));
+async function measureSync(directory: string): Promise<number> {
+  const own = await mkdtemp(join(directory, 'doctor-'));
   try {
     const before = performance.now();
     for (let count = 0; count < 10; count += 1) {

@@ -51,7 +51,7 @@ class LoadClients {
   readonly #clients: Client[] = [];
   readonly #failed = new AbortController();
   readonly #ended: AbortSignal;
-  #answer = new Pending();
+  #response = new Pending();
   #sent = 0;
   #received = 0;
 
@@ -66,14 +66,14 @@ class LoadClients {
     const settings = { ...limits, login: toLogin(this.#load) };
     const refused = 'the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD';
     const client: Client = new ClientConnection(this.#clock, connection, settings, {
-      connected: () => this.#answer.resolve(),
+      connected: () => this.#response.resolve(),
       subscribed: (_id, [code]) =>
-        code === 1 ? this.#answer.resolve() : this.#fail('the user needs all permissions on scalebus-bench/#'),
+        code === 1 ? this.#response.resolve() : this.#fail('the user needs all permissions on scalebus-bench/#'),
       message: (packet) => {
         this.#received += 1;
         if (Number(bytesToText(packet.payload)) !== this.#received) this.#fail('a message was lost or overtaken');
         client.machine.acknowledge(packet);
-        if (this.#received === this.#sent) this.#answer.resolve();
+        if (this.#received === this.#sent) this.#response.resolve();
       },
       skipped: () => this.#fail('a message is larger than it was sent'),
       published: () => undefined,
@@ -83,14 +83,14 @@ class LoadClients {
     });
     this.#clients.push(client);
     client.start();
-    await this.#ask(client);
+    await this.#flushAndWait(client);
     return client;
   }
 
   subscribe(client: Client): Promise<void> {
     const flags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
     client.machine.subscribe(this.#clock.now(), [{ filter: this.#topic, ...flags }]);
-    return this.#ask(client);
+    return this.#flushAndWait(client);
   }
 
   /** Publishes `inFlight` messages, and resolves when the subscriber has received them all. */
@@ -100,7 +100,7 @@ class LoadClients {
       const payload = textToBytes(String(this.#sent).padEnd(this.#load.bytes));
       client.machine.publish(this.#clock.now(), { topic: this.#topic, payload, qos: 1, retain: false }, undefined);
     }
-    return this.#ask(client);
+    return this.#flushAndWait(client);
   }
 
   close(): void {
@@ -111,12 +111,12 @@ class LoadClients {
    * Flushes a client, and waits for the response. A broker may acknowledge a message and then drop it, so the wait
    * fails if the subscriber makes no progress.
    */
-  async #ask(client: Client): Promise<void> {
-    this.#answer = new Pending();
-    const answered = unlessAborted(this.#answer.promise, this.#ended);
+  async #flushAndWait(client: Client): Promise<void> {
+    this.#response = new Pending();
+    const responded = unlessAborted(this.#response.promise, this.#ended);
     client.flush();
     let seen = this.#received;
-    while (!(await endsInTime(this.#clock, limits.answerMs, answered))) {
+    while (!(await endsInTime(this.#clock, limits.answerMs, responded))) {
       if (this.#received === seen) this.#fail('no answer for 10 s');
       seen = this.#received;
     }

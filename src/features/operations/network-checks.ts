@@ -14,7 +14,12 @@ import type { NodeEnvironment } from '../../host/environment.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
-import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
+import {
+  invokeOnNode,
+  type OperationsCaller,
+  operationsContract,
+  type OperationsTarget,
+} from './operations-contract.js';
 import { compareVersions } from './version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { byMethod, findCapable } from '../../host/capabilities.js';
@@ -104,8 +109,8 @@ export async function checkAdvertised(
     const listened = await listListenedHosts(resolver, own);
     const text = `resolves to ${found.join(', ')}`;
     if (found.some((host) => listened.includes(host))) return [{ check, result: 'ok', text }];
-    const fault = found.every(isLoopbackHost) ? 'which only this machine reaches' : 'where the node does not listen';
-    return [warnUnless(false, check, `${text}, ${fault}`, advice)];
+    const problem = found.every(isLoopbackHost) ? 'which only this machine reaches' : 'where the node does not listen';
+    return [warnUnless(false, check, `${text}, ${problem}`, advice)];
   } catch (error) {
     return [{ ...failure(check, error, advice), result: 'warning' }];
   }
@@ -137,7 +142,7 @@ export async function checkSeeds(
       : checkSeed(deps, address);
   await new SeedFinder({ source: seeds, defaultPort, resolver: deps.resolver }).find({
     found: (addresses) => void checks.push(...addresses.map((address) => check(address))),
-    failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
+    failed: (problem) => void failures.push(failure('seeds', problem, 'check the name, and the DNS of this machine')),
   });
   if (checks.length + failures.length > 0) {
     // Remove duplicates, because each seed reports the versions and single points of failure of the whole cluster.
@@ -189,7 +194,7 @@ async function checkReachedSeed(deps: NetworkDeps, guest: CheckingGuest, address
     ...(await orFailure(`clock of ${name}`, checkClock(deps.clock, guest, { node: name, timeoutMs: 10_000 }))),
     ...(await orFailure(`UDP to ${address}`, checkGossip(deps, guest, address))),
     versions,
-    ...(await checkKeeping(guest)),
+    ...(await checkWeakPoints(guest)),
   ];
 }
 
@@ -203,12 +208,12 @@ async function orFailure(check: string, findings: Promise<Finding | readonly Fin
 }
 
 /** Queries each member for its single points of failure. */
-async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
+async function checkWeakPoints(guest: CheckingGuest): Promise<readonly Finding[]> {
   const able = findCapable(await guest.instances(operationsContract.name), byMethod('weakPoints'));
   const silent: Finding[] = [];
   const lists = await Promise.all(
     able.map((node) =>
-      operate(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
+      invokeOnNode(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
         silent.push({ ...failure(`data of ${node}`, error, seeLog), result: 'warning' });
         return [];
       }),
@@ -221,7 +226,7 @@ async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
 export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
   const { node } = target;
   const before = readMachineMs(clock);
-  const { wallMs } = await operate(caller, target, 'condition', undefined);
+  const { wallMs } = await invokeOnNode(caller, target, 'condition', undefined);
   // The remote clock was read at some moment during the call, so this is a lower bound.
   const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - readMachineMs(clock)));
   const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;
@@ -262,7 +267,7 @@ async function checkUdp(
   try {
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const token = secrets.randomBytes(16);
-      await operate(guest, { node: guest.host.name, timeoutMs: 10_000 }, 'expectDatagram', token);
+      await invokeOnNode(guest, { node: guest.host.name, timeoutMs: 10_000 }, 'expectDatagram', token);
       const isBack = await waitFor(clock, 1000, (done) => {
         socket.listen((_from, bytes) => (bytes.join(',') === token.join(',') ? done() : undefined));
         socket.send(address, token);

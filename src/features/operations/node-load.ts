@@ -4,7 +4,7 @@ import { checkInteger } from '../../base/option-checks.js';
 import { Pending } from '../../base/pending.js';
 import type { HostNode } from '../../host/host-node.js';
 import { measureLoad } from './measure-load.js';
-import { type LoadRequest, type LoadResult, operate, operationsContract } from './operations-contract.js';
+import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from './operations-contract.js';
 
 /** Runs a benchmark of events or calls to another node, and checks that all arrive. */
 export function sendLoad(node: HostNode, request: LoadRequest, signal: AbortSignal): Promise<LoadResult> {
@@ -18,8 +18,8 @@ export function sendLoad(node: HostNode, request: LoadRequest, signal: AbortSign
   const [payload, target] = [new Uint8Array(bytes), { node: to, timeoutMs: 10_000 }];
   const step = async (): Promise<void> => {
     signal.throwIfAborted();
-    const answer = await operate(node.rpc, target, 'echo', payload);
-    if (answer.length !== bytes) throw new ClusterError('internal', `${to} has given a wrong answer`);
+    const response = await invokeOnNode(node.rpc, target, 'echo', payload);
+    if (response.length !== bytes) throw new ClusterError('internal', `${to} has given a wrong answer`);
   };
   return measureLoad(node.parts.clock, { durationMs, concurrency: inFlight, stepSize: 1, step });
 }

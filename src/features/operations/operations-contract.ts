@@ -139,13 +139,13 @@ export interface OperationsTarget {
 }
 
 /** Calls a method of the operations service on one node. */
-export function operate<Name extends keyof OperationsMethods>(
+export function invokeOnNode<Name extends keyof OperationsMethods>(
   caller: OperationsCaller,
   target: OperationsTarget,
   method: Name,
   input: MethodInput<OperationsMethods[Name]>,
 ): Promise<MethodOutput<OperationsMethods[Name]>>;
-export function operate(
+export function invokeOnNode(
   caller: OperationsCaller,
   target: OperationsTarget,
   method: string,

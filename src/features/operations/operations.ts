@@ -33,7 +33,8 @@ export const operations = [
     input: fields({ node: optional('this one by default') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
-    answer: ({ node }, request) => request.invoke(wires.examine, undefined, at(request, node ?? request.node.name, 0)),
+    answer: ({ node }, request) =>
+      request.invoke(wires.examine, undefined, toTarget(request, node ?? request.node.name, 0)),
     commands: ['doctor'],
     differs: 'not ports, seeds or disk',
   }),
@@ -50,7 +51,7 @@ export const operations = [
     wire: wires.drain,
     http: 'POST /api/drain',
     audit: ['node', 'at'],
-    answer: ({ node, waitMs }, request) => request.invoke(wires.drain, { waitMs }, at(request, node, waitMs)),
+    answer: ({ node, waitMs }, request) => request.invoke(wires.drain, { waitMs }, toTarget(request, node, waitMs)),
     commands: ['drain'],
     differs: 'answers when the node begins to stop; `/api/members` shows when it has left',
   }),
@@ -80,7 +81,7 @@ export const operations = [
     }),
     wire: wires.lose,
     // Accept only `true` as a yes, as the audit log does.
-    relay: (asked, { call }) => call({ node: asked.node, yes: readField(asked, 'yes') === true }),
+    relay: (input, { call }) => call({ node: input.node, yes: readField(input, 'yes') === true }),
     http: 'POST /api/lose',
     audit: ['node', ['yes', 'declared lost', 'only asked']],
     cli: { usage: 'lose <node>', lines: lossToLines },
@@ -139,7 +140,7 @@ export const operations = [
       request.invoke(
         wires.sendLoad,
         checkLoad(load, request),
-        at(request, node || request.node.name, 2 * load.durationMs),
+        toTarget(request, node || request.node.name, 2 * load.durationMs),
       ),
     relay: (load, request) => request.call(checkLoad(load, request)),
     commands: ['bench'],
@@ -233,7 +234,7 @@ function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {
   return load;
 }
 
-function at(request: OperationRequest, name: string, workMs: number): { node: string; timeoutMs: number } {
+function toTarget(request: OperationRequest, name: string, workMs: number): { node: string; timeoutMs: number } {
   requireNode(request, name);
   return { node: name, timeoutMs: workMs + 10_000 };
 }

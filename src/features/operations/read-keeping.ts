@@ -8,8 +8,8 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
-import { findMissingCopies } from './missing-copies.js';
-import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
+import { findMissingReplicas } from './missing-copies.js';
+import { findDisagreement, findWeakPoints, type StorageLayout } from './weak-points.js';
 
 /** Time within which nodes that start together are expected to have found each other. */
 const settleMs = 30_000;
@@ -17,13 +17,13 @@ const settleMs = 30_000;
  * Logged if no registry is found. The voters may only be down, and giving a node the option `registry` could then start
  * a second registry.
  */
-const noRegistryText =
+const noRegistryMessage =
   'the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one';
 
 /** Lets `status` list the single points of failure of this node, and the replicas that its data is missing. */
-export function watchKeeping(node: FeatureHost): void {
-  healthOf(node).watch(() => findWeakPoints(readKeeping(node)));
-  healthOf(node).addCheck(() => findMissingCopies(readKeeping(node)), 'replicas');
+export function watchStorageLayout(node: FeatureHost): void {
+  healthOf(node).watch(() => findWeakPoints(readStorageLayout(node)));
+  healthOf(node).addCheck(() => findMissingReplicas(readStorageLayout(node)), 'replicas');
 }
 
 /**
@@ -34,9 +34,9 @@ export function logWrongReplication(node: FeatureHost): void {
   if (replicationOptionOf(node) === undefined) return;
   const { clock, logger } = node.parts;
   const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
-    const { hasRegistry, dataNodes } = readKeeping(node);
+    const { hasRegistry, dataNodes } = readStorageLayout(node);
     if (!hasRegistry) {
-      logger.error(noRegistryText);
+      logger.error(noRegistryMessage);
       node
         .api(registry)
         .whenPresent(() => logger.info('this node has found the registry that the option copies needs'));
@@ -47,7 +47,7 @@ export function logWrongReplication(node: FeatureHost): void {
   node.stopRequested.listen(cancelTimer);
 }
 
-function readKeeping(node: FeatureHost): Keeping {
+function readStorageLayout(node: FeatureHost): StorageLayout {
   const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
   const { zoneOf, membership } = node.clusterParts;

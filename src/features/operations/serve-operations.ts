@@ -13,7 +13,7 @@ import { registry } from '../../state/registry/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { findOpening } from '../../host/readiness.js';
 import { findUnserved, findWaiting, loseNode } from './lose-node.js';
-import { watchKeeping } from './read-keeping.js';
+import { watchStorageLayout } from './read-keeping.js';
 import { findNeededReplicas, findUnreplicated } from './unreplicated-streams.js';
 import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.js';
 import { replicationOptionOf } from '../../host/copies.js';
@@ -40,7 +40,7 @@ export function serveOperations(node: FeatureHost): void {
     endBackup: (id) => backups.end(id),
   };
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
-  watchKeeping(node);
+  watchStorageLayout(node);
 }
 
 async function readCondition(node: FeatureHost): Promise<NodeCondition> {
@@ -59,7 +59,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
   const { voters } = node.api(registry);
-  const concerns = voters.length === 0 ? [] : healthOf(node).examine();
+  const warnings = voters.length === 0 ? [] : healthOf(node).examine();
   return {
     wallMs: readMachineMs(node.parts.clock),
     storage: storage === undefined ? 'none' : kind,
@@ -73,8 +73,8 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     unserved: findUnserved(node),
     isWorking: healthOf(node)
       .list()
-      .every((concern) => concern.kind !== 'stopped'),
-    unreached: voters.filter((address) => concerns.some(({ subject }) => subject === `voter ${address}`)),
+      .every((warning) => warning.kind !== 'stopped'),
+    unreached: voters.filter((address) => warnings.some(({ subject }) => subject === `voter ${address}`)),
   };
 }
 

@@ -11,7 +11,7 @@ export function findUnreplicated(leader: string, streams: readonly StreamInfo[])
 
 /**
  * Describes a stream without an in-sync replica. The wording must not change: nodes of 0.2.0 send the same string, and
- * `askCondition` recognizes their false reports by it.
+ * `fetchCondition` recognizes their false reports by it.
  */
 export function describeUnreplicated({ name }: StreamInfo): string {
   return `stream ${name} lacks an in-sync replica`;

@@ -3,7 +3,7 @@ import type { ReplicationFactor, ReplicationOption } from '../../host/copies.js'
 import { findOnlyZone } from '../../base/zone-spread.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
-import { hubCopyStreamStart } from '../files/api/hub-copy-streams.js';
+import { hubCacheStreamPrefix } from '../files/api/hub-copy-streams.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
 /** A member with a data directory. */
@@ -16,7 +16,7 @@ export interface DataNode {
   readonly copies: ReplicationOption | undefined;
 }
 
-interface KeptStream {
+interface StreamLayout {
   readonly name: string;
   readonly definition: StreamDefinition;
   /** Number of nodes that have every confirmed record, including the leader. */
@@ -25,13 +25,13 @@ interface KeptStream {
   readonly zone?: string | undefined;
 }
 
-type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
+type RoleLayout = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
 
 /**
  * How the data of one node is stored and replicated. The checks for single points of failure and for missing replicas
  * read this snapshot.
  */
-export interface Keeping {
+export interface StorageLayout {
   readonly self: string;
   readonly copies: ReplicationOption | undefined;
   /** The members with a data directory, including this node if it has one. */
@@ -42,10 +42,10 @@ export interface Keeping {
   /** The zone of each voter. */
   readonly voterZones?: readonly (string | undefined)[];
   /** The streams that this node leads. */
-  readonly streams: readonly KeptStream[];
+  readonly streams: readonly StreamLayout[];
   /** The streams whose last leader (`home`) is not a member. */
   readonly leaderless: readonly { readonly name: string; readonly home: string }[];
-  readonly roles: readonly KeptRole[];
+  readonly roles: readonly RoleLayout[];
   /** The rules and bridges on this node that acknowledgements do not wait for, such as `rule cool`. */
   readonly unlisted: readonly string[];
 }
@@ -58,16 +58,16 @@ const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: 
  * Finds the single points of failure. Nodes that see the same problem use the same words, so that duplicates can be
  * merged.
  */
-export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
+export function findWeakPoints(layout: StorageLayout): readonly WeakPoint[] {
   return [
-    ...judgeReplication(keeping),
-    ...judgeMachines(keeping),
-    ...judgeZones(keeping),
-    ...judgeRegistry(keeping),
-    ...keeping.streams.flatMap((stream) => judgeStream(stream, keeping.copies === 1 ? undefined : keeping.copies)),
-    ...keeping.roles.flatMap((role) => judgeRole(role)),
-    ...judgeReports(keeping),
-    ...judgeUnlisted(keeping),
+    ...judgeReplication(layout),
+    ...judgeMachines(layout),
+    ...judgeZones(layout),
+    ...judgeRegistry(layout),
+    ...layout.streams.flatMap((stream) => judgeStream(stream, layout.copies === 1 ? undefined : layout.copies)),
+    ...layout.roles.flatMap((role) => judgeRole(role)),
+    ...judgeReports(layout),
+    ...judgeUnlisted(layout),
   ];
 }
 
@@ -80,7 +80,7 @@ export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies
   return groups.length > 1 ? groups.join('; ') : undefined;
 }
 
-function judgeReplication({ dataNodes, copies, hasRegistry }: Keeping): readonly WeakPoint[] {
+function judgeReplication({ dataNodes, copies, hasRegistry }: StorageLayout): readonly WeakPoint[] {
   const subject = 'option copies';
   if (copies !== undefined && !hasRegistry) {
     const message = 'it needs a registry, and no member has one, so nothing that is strict can be stored';
@@ -95,7 +95,7 @@ function judgeReplication({ dataNodes, copies, hasRegistry }: Keeping): readonly
   return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
 }
 
-function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly WeakPoint[] {
+function judgeMachines({ dataNodes, streams, roles, copies }: StorageLayout): readonly WeakPoint[] {
   if (streams.length + roles.length === 0 && copies === undefined) return [];
   const subject = 'all stored data';
   const names = listNames(dataNodes.map(({ name }) => name));
@@ -113,7 +113,7 @@ function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly
  * Finds data whose replicas are all in one zone. It skips data with one replica and a cluster on one machine, which
  * other checks report.
  */
-function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): readonly WeakPoint[] {
+function judgeZones({ dataNodes, streams, roles, voterZones = [] }: StorageLayout): readonly WeakPoint[] {
   if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
   const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
   const judge = (subject: string, zone: string | undefined): readonly WeakPoint[] =>
@@ -137,17 +137,17 @@ function judgeVoterZones(zones: readonly (string | undefined)[]): readonly WeakP
   ];
 }
 
-function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
+function judgeRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
   if (voters.length !== 1) return [];
   const message = `its only voter is ${self}, so resources and jobs are lost with that disk`;
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
 function judgeStream(
-  { name, definition, replicas }: KeptStream,
+  { name, definition, replicas }: StreamLayout,
   copies: ReplicationFactor | undefined,
 ): readonly WeakPoint[] {
-  if (name.startsWith(hubCopyStreamStart)) return [];
+  if (name.startsWith(hubCacheStreamPrefix)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one replica, so its records are lost with the disk of its leader';
@@ -176,7 +176,7 @@ function judgeStream(
   ];
 }
 
-function judgeRole({ role, kept: { copies, strict, isLossless } }: KeptRole): readonly WeakPoint[] {
+function judgeRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): readonly WeakPoint[] {
   const subject = describeRole(role);
   if (copies === 1) {
     return [
@@ -188,13 +188,13 @@ function judgeRole({ role, kept: { copies, strict, isLossless } }: KeptRole): re
   return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
 }
 
-function judgeReports({ roles, copies }: Keeping): readonly WeakPoint[] {
+function judgeReports({ roles, copies }: StorageLayout): readonly WeakPoint[] {
   if (copies !== undefined || !roles.some(({ role }) => role === 'mqtt' || role === 'devices')) return [];
   const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
   return [{ subject: 'reports of devices', message, remedy: enableReplication }];
 }
 
-function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoint[] {
+function judgeUnlisted({ unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
   if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
   const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
   const remedy = 'run it on nodes with a data folder and the option `copies`';

@@ -9,24 +9,24 @@ import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { reportTopic } from '../devices/api/device-topic.js';
 import { devicesOf } from '../devices/api/directory.js';
 import { findRemovals } from '../devices/api/find-removals.js';
-import { dialects, findText, type FirmwareDialect, type SendCommand } from './firmware-dialects.js';
-import type { Heard, HeardSigns } from './heard-signs.js';
+import { dialects, findString, type FirmwareDialect, type SendCommand } from './firmware-dialects.js';
+import type { CachedFirmwareStatus, FirmwareStatusCache } from './heard-signs.js';
 import { type DeviceRow, isOpen } from './machine/device-rows.js';
-import type { DeviceFacts, SendOutcome, Sign } from './machine/device-signs.js';
+import type { DeviceSnapshot, SendOutcome, FirmwareStatus } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { memberWires } from './wires.js';
 
 export interface ContactDeps {
   readonly host: FeatureHost;
-  readonly heard: HeardSigns;
+  readonly heard: FirmwareStatusCache;
   readonly count: (event: string) => void;
   readonly settings: () => RolloutSettings;
   /** The name of a newer rollout that selects the device, if there is one. */
   readonly findSelecting: (info: DeviceInfo) => string | undefined;
-  readonly onSign: (row: DeviceRow, sign: Sign) => void;
+  readonly onSign: (row: DeviceRow, sign: FirmwareStatus) => void;
 }
 
-const [orderMs, questionMs] = [10_000, 3000];
+const [orderTimeoutMs, queryTimeoutMs] = [10_000, 3000];
 /** How far the clock of another node may be behind. */
 const clockSlackMs = 5000;
 
@@ -62,20 +62,24 @@ export class DeviceContact {
   }
 
   /** Collects the current state of a device. Rejects if the device directory does not respond. */
-  async inspect(row: DeviceRow): Promise<DeviceFacts> {
+  async inspect(row: DeviceRow): Promise<DeviceSnapshot> {
     const settings = this.#deps.settings();
     const [info, values] = await Promise.all([this.#devices.get(row.device), this.#devices.read(row.device)]);
     const isOurs = isOpen(row) || isSelected(settings, info);
     const leftBecause = isOurs && info.state !== 'unknown' ? undefined : await this.#findWhyLeft(info, isOurs);
     if (!isOurs || leftBecause !== undefined) return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
-    return { ...(await this.#readFacts(row, info, values)), newer: this.#deps.findSelecting(info) };
+    return { ...(await this.#readSnapshot(row, info, values)), newer: this.#deps.findSelecting(info) };
   }
 
-  async #readFacts(row: DeviceRow, info: DeviceInfo, { properties, timesMs }: DeviceValues): Promise<DeviceFacts> {
+  async #readSnapshot(
+    row: DeviceRow,
+    info: DeviceInfo,
+    { properties, timesMs }: DeviceValues,
+  ): Promise<DeviceSnapshot> {
     this.#followReports(row, info);
-    const asked = info.state === 'online' && !row.isAsking ? await this.#askVersion(info) : undefined;
-    const { all, isPartial } = await this.#recall(row);
-    const latest = asked ?? all[0]?.version ?? findText(properties[this.#deps.settings().property]);
+    const queriedVersion = info.state === 'online' && !row.isAsking ? await this.#queryVersion(info) : undefined;
+    const { all, isPartial } = await this.#collectStatuses(row);
+    const latest = queriedVersion ?? all[0]?.version ?? findString(properties[this.#deps.settings().property]);
     const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
     const noted = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
     const versions = [latest, ...noted.map(({ version }) => version)];
@@ -90,13 +94,13 @@ export class DeviceContact {
     };
   }
 
-  /** Sends an order to a device. `mayGo` is checked again before each command. Never rejects. */
-  async send(device: string, order: FirmwareOrder, mayGo: () => boolean): Promise<SendOutcome> {
-    const send = this.sender(device, orderMs);
+  /** Sends an order to a device. `maySend` is checked again before each command. Never rejects. */
+  async send(device: string, order: FirmwareOrder, maySend: () => boolean): Promise<SendOutcome> {
+    const send = this.sender(device, orderTimeoutMs);
     let isOrdered = false;
     try {
-      if (this.dialect.prepare !== undefined && mayGo()) await this.dialect.prepare(send, order);
-      if (!mayGo()) return { kind: 'unsent' };
+      if (this.dialect.prepare !== undefined && maySend()) await this.dialect.prepare(send, order);
+      if (!maySend()) return { kind: 'unsent' };
       isOrdered = true;
       await this.dialect.order(send, order);
       return { kind: 'taken' };
@@ -107,7 +111,7 @@ export class DeviceContact {
     }
   }
 
-  sender(device: string, timeoutMs = questionMs): SendCommand {
+  sender(device: string, timeoutMs = queryTimeoutMs): SendCommand {
     return async (name, input) => readField(await this.#devices.command(device, name, input, { timeoutMs }), 'output');
   }
 
@@ -142,7 +146,7 @@ export class DeviceContact {
       prefix + reportTopic({ product, id: id.slice(prefix.length) }),
       ({ value }) => {
         const properties = readField(value, 'properties');
-        const version = findText(readField(properties, settings().property));
+        const version = findString(readField(properties, settings().property));
         onSign(row, { version, progress: this.dialect.progress?.read(properties) });
       },
     );
@@ -153,14 +157,14 @@ export class DeviceContact {
    * Requests the firmware version from a device. Many devices do not support the request, so a failure is not an error.
    * A device of an edge is read directly, because the hub may not have its latest values.
    */
-  async #askVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
+  async #queryVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
     const { protocol, property } = this.#deps.settings();
     const send = this.sender(device);
     try {
       if (protocol === 'json' && edge !== undefined) {
-        return findText(readField(await send('read', [property]), property));
+        return findString(readField(await send('read', [property]), property));
       }
-      return findText(await this.dialect.queryVersion?.(send));
+      return findString(await this.dialect.queryVersion?.(send));
     } catch {
       this.#deps.count('version-unanswered');
       return undefined;
@@ -171,7 +175,9 @@ export class DeviceContact {
    * Collects what nodes have received from a device, starting with this node. The other nodes are queried only if the
    * device has an open order.
    */
-  async #recall(row: DeviceRow): Promise<{ readonly all: readonly Heard[]; readonly isPartial: boolean }> {
+  async #collectStatuses(
+    row: DeviceRow,
+  ): Promise<{ readonly all: readonly CachedFirmwareStatus[]; readonly isPartial: boolean }> {
     const { host, heard } = this.#deps;
     const { device } = row;
     if (!isOpen(row)) return { all: [heard.find(device)], isPartial: false };
@@ -182,7 +188,7 @@ export class DeviceContact {
 
 function toReason(device: string, error: unknown): string {
   const tenant = findTenant(device);
-  const said = findText(readField(readField(error, 'details'), 'output'));
-  const text = said === undefined ? withoutCode(errorText(error)) : `it refused the order: ${said}`;
+  const output = findString(readField(readField(error, 'details'), 'output'));
+  const text = output === undefined ? withoutCode(errorText(error)) : `it refused the order: ${output}`;
   return tenant === undefined ? text : stripTenantPrefixes(tenant, text);
 }

@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { DeviceHabits, Progress, Sign } from './machine/device-signs.js';
+import type { DeviceQuirks, Progress, FirmwareStatus } from './machine/device-signs.js';
 import type { FirmwareProtocol } from './machine/rollout-head.js';
 
 /** Sends a command to one device, and resolves with its output. */
@@ -17,7 +17,7 @@ export interface FirmwareDialect {
   prepare?(send: SendCommand, order: FirmwareOrder): Promise<void>;
   order(send: SendCommand, order: FirmwareOrder): Promise<unknown>;
   /** Parsers for the data of firmware events, by event name. */
-  readonly events: Readonly<Record<string, (data: unknown) => Sign>>;
+  readonly events: Readonly<Record<string, (data: unknown) => FirmwareStatus>>;
   /**
    * The reported property that carries the update progress, and its parser. Only some protocols report progress this
    * way.
@@ -35,27 +35,27 @@ export interface FirmwareDialect {
    * ends.
    */
   readonly forgetsOrderAtWrite?: boolean;
-  readonly habits?: DeviceHabits;
+  readonly habits?: DeviceQuirks;
   /** Reduces a reported version to the form that users write in the rollout document. */
   shortenVersion?(reported: string): string;
 }
 
-const textLengthMax = 200;
+const stringLengthMax = 200;
 
 /**
  * Converts a non-empty string or a number from a device to a string of limited length. Other values give `undefined`.
  */
-export function findText(value: unknown): string | undefined {
+export function findString(value: unknown): string | undefined {
   if (typeof value === 'number') return String(value);
-  return typeof value === 'string' && value !== '' ? value.slice(0, textLengthMax) : undefined;
+  return typeof value === 'string' && value !== '' ? value.slice(0, stringLengthMax) : undefined;
 }
 
-function textAt(data: unknown, name: string): string | undefined {
-  return findText(readField(data, name));
+function stringAt(data: unknown, name: string): string | undefined {
+  return findString(readField(data, name));
 }
 
 function percentAt(data: unknown, name: string): number | undefined {
-  const percent = Number(textAt(data, name));
+  const percent = Number(stringAt(data, name));
   return percent >= 0 && percent <= 100 ? percent : undefined;
 }
 
@@ -65,7 +65,7 @@ const json: FirmwareDialect = {
     firmware: (data) => {
       const state = readField(data, 'state');
       if (state !== 'downloading' && state !== 'installing' && state !== 'failed') return {};
-      const [orderId, error] = [textAt(data, 'id'), textAt(data, 'error')];
+      const [orderId, error] = [stringAt(data, 'id'), stringAt(data, 'error')];
       return { progress: { state, orderId, error, percent: percentAt(data, 'percent') } };
     },
   },
@@ -79,14 +79,14 @@ const jetlinks: FirmwareDialect = {
   urlLengthMax: Infinity,
   order: (send, order) => send('firmware/upgrade', toJetLinksFields(order)),
   events: {
-    'firmware-report': (data) => ({ version: textAt(data, 'version') }),
-    'firmware-pull': (data) => ({ version: textAt(data, 'currentVersion') }),
+    'firmware-report': (data) => ({ version: stringAt(data, 'version') }),
+    'firmware-pull': (data) => ({ version: stringAt(data, 'currentVersion') }),
     'firmware-upgrade-progress': (data) => {
-      const [isComplete, error] = [textOf(data, 'complete') === 'true', textAt(data, 'errorReason')];
+      const [isComplete, error] = [booleanStringAt(data, 'complete') === 'true', stringAt(data, 'errorReason')];
       // `success` is false until the update is complete.
-      const hasFailed = textOf(data, 'success') === 'false' && (isComplete || error !== undefined);
+      const hasFailed = booleanStringAt(data, 'success') === 'false' && (isComplete || error !== undefined);
       const state = isComplete ? 'installing' : 'downloading';
-      const [percent, version] = [percentAt(data, 'progress'), textAt(data, 'version')];
+      const [percent, version] = [percentAt(data, 'progress'), stringAt(data, 'version')];
       return { progress: { state: hasFailed ? 'failed' : state, percent, error, version } };
     },
   },
@@ -94,14 +94,14 @@ const jetlinks: FirmwareDialect = {
   pull: {
     event: 'firmware-pull',
     reply: (send, data, order) =>
-      send('firmware/pull/reply', { ...toJetLinksFields(order), messageId: textAt(data, 'messageId') }),
+      send('firmware/pull/reply', { ...toJetLinksFields(order), messageId: stringAt(data, 'messageId') }),
   },
 };
 
-/** Like `textAt`, but also accepts a boolean, because devices send booleans with or without quotes. */
-function textOf(data: unknown, name: string): string | undefined {
+/** Like `stringAt`, but also accepts a boolean, because devices send booleans with or without quotes. */
+function booleanStringAt(data: unknown, name: string): string | undefined {
   const value = readField(data, name);
-  return typeof value === 'boolean' ? String(value) : findText(value);
+  return typeof value === 'boolean' ? String(value) : findString(value);
 }
 
 const thingsBoardStates: ReadonlyMap<unknown, Progress['state']> = new Map([
@@ -129,7 +129,7 @@ const thingsboard: FirmwareDialect = {
     property: 'fw_state',
     read: (properties) => {
       const state = thingsBoardStates.get(readField(properties, 'fw_state'));
-      return state && { state, error: textAt(properties, 'fw_error') };
+      return state && { state, error: stringAt(properties, 'fw_error') };
     },
   },
 };
@@ -142,11 +142,11 @@ const tasmota: FirmwareDialect = {
     throw new ClusterError('rejected', 'it has not kept the address of the file', { details: { reason: 'refused' } });
   },
   order: (send) => send('Upgrade', 1),
-  events: { INFO1: (data) => ({ version: textAt(readField(data, 'Info1') ?? data, 'Version') }) },
+  events: { INFO1: (data) => ({ version: stringAt(readField(data, 'Info1') ?? data, 'Version') }) },
   progress: {
     property: 'Upgrade',
     read: (properties) => {
-      const text = textAt(properties, 'Upgrade') ?? '';
+      const text = stringAt(properties, 'Upgrade') ?? '';
       if (text.startsWith('Failed')) return { state: 'failed', error: text };
       if (text.startsWith('Successful')) return { state: 'installing' };
       return text.startsWith('Version') ? { state: 'downloading' } : undefined;
@@ -165,7 +165,7 @@ const shelly: FirmwareDialect = {
     ota_begin: () => ({ progress: { state: 'downloading' } }),
     ota_progress: (data) => ({ progress: { state: 'downloading', percent: percentAt(data, 'progress_percent') } }),
     ota_success: () => ({ progress: { state: 'installing' } }),
-    ota_error: (data) => ({ progress: { state: 'failed', error: textAt(data, 'msg') } }),
+    ota_error: (data) => ({ progress: { state: 'failed', error: stringAt(data, 'msg') } }),
   },
   queryVersion: async (send) => readField(await send('Shelly.GetDeviceInfo', {}), 'ver'),
 };

@@ -7,33 +7,33 @@ import { busRootOf, findTenant, toOwnName } from '../../base/tenant-names.js';
 import { segmentToText, topicSegment } from '../../base/topic.js';
 import type { HostNode } from '../../host/host-node.js';
 import { findName } from '../devices/api/device-names.js';
-import { dialects, findText } from './firmware-dialects.js';
-import type { NotedProgress, Progress, Sign } from './machine/device-signs.js';
+import { dialects, findString } from './firmware-dialects.js';
+import type { RecordedProgress, Progress, FirmwareStatus } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 
 /** The latest firmware version and progress that this node has received from one device. */
-export interface Heard {
+export interface CachedFirmwareStatus {
   readonly version?: string | undefined;
-  readonly progress?: NotedProgress | undefined;
+  readonly progress?: RecordedProgress | undefined;
   /**
    * The last progress that another node stored here before acknowledging it. It is separate from `progress`, because it
    * can arrive after a later event.
    */
-  readonly kept?: NotedProgress | undefined;
+  readonly kept?: RecordedProgress | undefined;
   /** The last property report with the target version of a rollout that this node has received. */
   readonly reported?: { readonly version: string; readonly atMs: number } | undefined;
 }
 
 /** A firmware event of a device, with its parsed status. */
-export interface SignEvent {
+export interface FirmwareEvent {
   readonly device: string;
   readonly name: string;
   readonly data: unknown;
-  readonly sign: Sign;
+  readonly sign: FirmwareStatus;
 }
 
 interface Source {
-  readonly listeners: Listeners<SignEvent>;
+  readonly listeners: Listeners<FirmwareEvent>;
   readonly stop: () => void;
 }
 
@@ -46,27 +46,27 @@ const [devicesMax, tenantDevicesMax] = [20_000, 2000];
  * was no leader. A node also records when one of its own devices reports the target version, because the directory can
  * lose latest values when a node fails.
  */
-export class HeardSigns {
+export class FirmwareStatusCache {
   readonly #node: HostNode;
   readonly #sources = new Map<string, Source>();
   /** One bounded cache per tenant, so that a tenant cannot evict the devices of another. */
-  readonly #heard = new Map<string | undefined, BoundedMap<string, Heard>>();
+  readonly #cachesByTenant = new Map<string | undefined, BoundedMap<string, CachedFirmwareStatus>>();
 
   constructor(node: HostNode) {
     this.#node = node;
   }
 
-  find(device: string): Heard {
-    return this.#heard.get(findTenant(device))?.get(device) ?? {};
+  find(device: string): CachedFirmwareStatus {
+    return this.#cachesByTenant.get(findTenant(device))?.get(device) ?? {};
   }
 
   /** Stores progress for the `ProgressTracker` of another node, which is about to acknowledge it. */
   storeProgress(device: string, progress: Progress): void {
-    this.#note(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
+    this.#record(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }
 
   /** Records the firmware events of the rollout's product until its last listener is removed. */
-  listen(settings: RolloutSettings, listener: (event: SignEvent) => void = () => undefined): Unlisten {
+  listen(settings: RolloutSettings, listener: (event: FirmwareEvent) => void = () => undefined): Unlisten {
     const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
     const source = this.#sources.get(key) ?? this.#open(settings);
     const unlisten = source.listeners.add(listener);
@@ -76,13 +76,13 @@ export class HeardSigns {
       if (source.listeners.size > 0 || this.#sources.get(key) !== source) return;
       source.stop();
       this.#sources.delete(key);
-      if (this.#sources.size === 0) this.#heard.clear();
+      if (this.#sources.size === 0) this.#cachesByTenant.clear();
     };
   }
 
   #open({ product, protocol, property, version }: RolloutSettings): Source {
     const { bus, parts } = this.#node;
-    const listeners = new Listeners<SignEvent>();
+    const listeners = new Listeners<FirmwareEvent>();
     const subscriptions = Object.entries(dialects[protocol].events).map(([name, read]) =>
       bus.subscribe(toPatterns(product, `event/${name}`), (event) => {
         const device = findDevice(product, event);
@@ -91,24 +91,25 @@ export class HeardSigns {
         const sign = read(data);
         const progress = sign.progress && { ...sign.progress, atMs: parts.clock.wallMs() };
         // Clone the strings, because in V8 a substring retains the whole original string.
-        this.#note(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
+        this.#record(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
         listeners.tell({ device, name, data, sign });
       }),
     );
     const onReport = (event: BusEvent): void => {
-      if (findText(readField(readField(event.value, 'properties'), property)) !== version) return;
+      if (findString(readField(readField(event.value, 'properties'), property)) !== version) return;
       const device = findDevice(product, event);
-      if (device !== undefined) this.#note(device, { reported: { version, atMs: parts.clock.wallMs() } });
+      if (device !== undefined) this.#record(device, { reported: { version, atMs: parts.clock.wallMs() } });
     };
     subscriptions.push(bus.subscribe(toPatterns(product, 'property/report'), onReport, { broker: false }));
     return { listeners, stop: () => subscriptions.forEach((subscription) => subscription.stop()) };
   }
 
-  #note(device: string, update: Heard): void {
+  #record(device: string, update: CachedFirmwareStatus): void {
     const tenant = findTenant(device);
-    const heard = this.#heard.get(tenant) ?? new BoundedMap(tenant === undefined ? devicesMax : tenantDevicesMax);
-    heard.set(device, { ...heard.get(device), ...update });
-    this.#heard.set(tenant, heard);
+    const cache =
+      this.#cachesByTenant.get(tenant) ?? new BoundedMap(tenant === undefined ? devicesMax : tenantDevicesMax);
+    cache.set(device, { ...cache.get(device), ...update });
+    this.#cachesByTenant.set(tenant, cache);
   }
 }
 

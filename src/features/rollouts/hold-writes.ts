@@ -13,8 +13,8 @@ const timeoutMs = 5000;
  * rollouts of the cluster.
  */
 export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
-  const concerned = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
-  const products = new Set(concerned.map(({ product }) => product));
+  const affected = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
+  const products = new Set(affected.map(({ product }) => product));
   const isUpdating = async (device: string): Promise<boolean> => {
     if (!products.has(nameToRef(device).product)) return false;
     try {

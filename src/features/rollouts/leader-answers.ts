@@ -6,7 +6,7 @@ import { visitInTurns } from '../../base/time/turns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.js';
-import type { LedRollout } from './led-rollout.js';
+import type { RolloutDriver } from './led-rollout.js';
 import { type DeviceRow, shownStateOf } from './machine/device-rows.js';
 import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
@@ -16,14 +16,14 @@ import type { AboutRollout, InScope } from './wires.js';
  * Handles the queries and control requests of users on the leader. A caller sees a rollout only if its whole filter is
  * within the caller's device scope.
  */
-export class LeaderAnswers {
+export class LeaderHandlers {
   readonly #host: FeatureHost;
   readonly #leader: RolloutLeader;
   /**
    * Serializes the scans of all rows. Each scan takes its own time slices, so concurrent scans would add up and block
    * the event loop.
    */
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
 
   constructor(host: FeatureHost, leader: RolloutLeader) {
     this.#host = host;
@@ -50,17 +50,17 @@ export class LeaderAnswers {
     const rollout = this.#find(input);
     let found: DeviceRow[] = [];
     let last: string | undefined;
-    const cut = (): void => {
+    const truncate = (): void => {
       found = found.toSorted((left, right) => (left.device < right.device ? -1 : 1));
       if (found.length > limit) last = (found = found.slice(0, limit)).at(-1)?.device;
     };
     await this.#visit(rollout, (row) => {
       if (row.device <= after || (last !== undefined && row.device > last)) return;
       if (state !== undefined && stateOf(rollout, row) !== state) return;
-      if (found.push(row) > 2 * limit) cut();
+      if (found.push(row) > 2 * limit) truncate();
     });
-    cut();
-    const devices = (await this.#keepInScope(found, input)).map((row) => toDevice(rollout, row));
+    truncate();
+    const devices = (await this.#filterByScope(found, input)).map((row) => toDevice(rollout, row));
     return withoutUndefined({ devices, next: last });
   }
 
@@ -84,20 +84,20 @@ export class LeaderAnswers {
     return this.#store(rollout);
   }
 
-  async #store(rollout: LedRollout): Promise<RolloutStatus> {
+  async #store(rollout: RolloutDriver): Promise<RolloutStatus> {
     await this.#leader.stored();
     return this.#toStatus(rollout);
   }
 
-  #visit({ machine }: LedRollout, visit: (row: DeviceRow) => void): Promise<void> {
-    return this.#inTurn(() => visitInTurns(this.#host.parts.clock, machine.rows.all, visit));
+  #visit({ machine }: RolloutDriver, visit: (row: DeviceRow) => void): Promise<void> {
+    return this.#serialize(() => visitInTurns(this.#host.parts.clock, machine.rows.all, visit));
   }
 
   /**
    * Removes the rows outside the caller's scope. Such rows exist because a row stays when the labels of its device or
    * the filter of the rollout change.
    */
-  async #keepInScope(rows: readonly DeviceRow[], { scope }: InScope): Promise<readonly DeviceRow[]> {
+  async #filterByScope(rows: readonly DeviceRow[], { scope }: InScope): Promise<readonly DeviceRow[]> {
     const isNamed = ({ device }: DeviceRow): boolean =>
       scope?.some((selector) => selects(selector, device, {})) ?? true;
     if (rows.every(isNamed)) return rows;
@@ -107,14 +107,14 @@ export class LeaderAnswers {
     return rows.filter((row) => isNamed(row) || allowed.has(row.device));
   }
 
-  #find({ name, scope }: AboutRollout): LedRollout {
+  #find({ name, scope }: AboutRollout): RolloutDriver {
     const found = this.#leader.rollouts.find(({ settings }) => settings.name === name);
     if (found !== undefined && covers(scope, found.settings)) return found;
     const among = scope === undefined ? '' : ' that has only devices of this account';
     throw new ClusterError('not-found', `there is no rollout ${name}${among}; see scalebus rollout ls`, { ran: false });
   }
 
-  #toStatus(rollout: LedRollout): RolloutStatus {
+  #toStatus(rollout: RolloutDriver): RolloutStatus {
     const { head, rows } = rollout.machine;
     const { name, product, file, version, waves } = head.settings;
     const state = head.state === 'retired' ? 'cancelled' : head.state;
@@ -125,7 +125,7 @@ export class LeaderAnswers {
       file,
       version,
       state,
-      reason: state === 'running' ? findWait(rollout) : head.haltReason,
+      reason: state === 'running' ? findWaitReason(rollout) : head.haltReason,
       wave: head.wave + 1,
       waves: waves.length,
       byWave: countWaves(head, {
@@ -150,7 +150,7 @@ function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSe
   );
 }
 
-function findWait({ machine: { blockedReason, rows }, isFull }: LedRollout): string | undefined {
+function findWaitReason({ machine: { blockedReason, rows }, isFull }: RolloutDriver): string | undefined {
   if (blockedReason !== undefined) return blockedReason;
   if (isFull) return 'not all its devices can be tracked: delete rollouts that have ended';
   if (rows.all.length === 0) return 'no device matches';
@@ -158,11 +158,11 @@ function findWait({ machine: { blockedReason, rows }, isFull }: LedRollout): str
   return rows.open.size + waiting === 0 && absent > 0 ? 'it waits for absent devices' : undefined;
 }
 
-function stateOf({ machine }: LedRollout, row: DeviceRow): RolloutDeviceState {
+function stateOf({ machine }: RolloutDriver, row: DeviceRow): RolloutDeviceState {
   return machine.head.state === 'cancelled' && row.state === 'waiting' ? 'skipped' : shownStateOf(row);
 }
 
-function toDevice(rollout: LedRollout, row: DeviceRow): RolloutDevice {
+function toDevice(rollout: RolloutDriver, row: DeviceRow): RolloutDevice {
   const { device, percent, reason, orderedMs } = row;
   return withoutUndefined({ device, state: stateOf(rollout, row), percent, reason, orderedMs: orderedMs || undefined });
 }

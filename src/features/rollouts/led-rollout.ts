@@ -14,9 +14,9 @@ import { devicesOf } from '../devices/api/directory.js';
 import type { Files } from '../files/api.js';
 import { DeviceContact, isSelected } from './device-contact.js';
 import { dialects } from './firmware-dialects.js';
-import type { HeardSigns, SignEvent } from './heard-signs.js';
+import type { FirmwareStatusCache, FirmwareEvent } from './heard-signs.js';
 import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js';
-import type { Sign } from './machine/device-signs.js';
+import type { FirmwareStatus } from './machine/device-signs.js';
 import type { RolloutHead, RolloutSettings } from './machine/rollout-head.js';
 import { RolloutMachine } from './machine/rollout-machine.js';
 import { weightOf } from './rollout-capacity.js';
@@ -25,10 +25,10 @@ import { SignedFirmware } from './signed-firmware.js';
 import type { TenantPhase } from '../../cluster/access/tenant.js';
 
 /** The services of the `RolloutLeader` that the driver of one rollout uses. */
-export interface LedDeps {
+export interface RolloutDriverDeps {
   readonly host: FeatureHost;
   readonly files: Pick<Files, 'sign'>;
-  readonly heard: HeardSigns;
+  readonly heard: FirmwareStatusCache;
   readonly count: (event: string) => void;
   readonly isLeading: () => boolean;
   /** Makes the leader run its next step soon. */
@@ -37,18 +37,18 @@ export interface LedDeps {
   readonly onStep: (listener: () => void) => Unlisten;
   /** Resolves when all decisions made so far are stored in the registry. */
   readonly stored: () => Promise<void>;
-  readonly findNewer: (rollout: LedRollout, device: string) => string | undefined;
+  readonly findNewer: (rollout: RolloutDriver, device: string) => string | undefined;
   /**
    * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough, because a finished
    * rollout has no row for a new device.
    */
-  readonly findSelecting: (rollout: LedRollout, info: DeviceInfo) => string | undefined;
-  readonly isBusy: (rollout: LedRollout, device: string) => boolean;
-  readonly countEarlier: (rollout: LedRollout) => number;
+  readonly findSelecting: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
+  readonly isBusy: (rollout: RolloutDriver, device: string) => boolean;
+  readonly countEarlier: (rollout: RolloutDriver) => number;
 }
 
 /** Maximum time that a device's request for its order waits for a check or an order that is in flight. */
-const askWaitMs = 2000;
+const pullWaitMs = 2000;
 
 /**
  * Drives the `RolloutMachine` of one rollout on the leader node, and does all of its I/O.
@@ -62,13 +62,13 @@ const askWaitMs = 2000;
  * with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's tenant
  * is suspended or being removed, `step` starts no checks and extends the deadlines.
  */
-export class LedRollout {
+export class RolloutDriver {
   readonly machine: RolloutMachine;
   /** Sum of `weightOf` over the rows. It counts against `rolloutLimits`. */
   weight = 0;
   /** True if the last listing omitted devices because the capacity limit was reached. */
   isFull = false;
-  readonly #deps: LedDeps;
+  readonly #deps: RolloutDriverDeps;
   readonly #contact: DeviceContact;
   readonly #firmware: SignedFirmware;
   readonly #stops: Unlisten[] = [];
@@ -82,7 +82,7 @@ export class LedRollout {
   #isListStale = false;
   #isStopped = false;
 
-  constructor(deps: LedDeps, head: RolloutHead, isStored: boolean) {
+  constructor(deps: RolloutDriverDeps, head: RolloutHead, isStored: boolean) {
     const { host, files } = deps;
     this.#deps = deps;
     this.#storedHead = isStored ? head : undefined;
@@ -100,7 +100,7 @@ export class LedRollout {
       ...deps,
       settings: () => this.settings,
       findSelecting: (info) => deps.findSelecting(this, info),
-      onSign: (row, sign) => this.#onSign(row, sign),
+      onSign: (row, sign) => this.#onStatus(row, sign),
     });
   }
 
@@ -163,7 +163,7 @@ export class LedRollout {
     const { machine } = this;
     if (this.tenantPhase !== undefined) return machine.onSuspended();
     if (machine.head.state === 'running' && machine.fileError !== undefined) void this.#checkFile();
-    for (const row of machine.step()) void this.#look(row);
+    for (const row of machine.step()) void this.#checkDevice(row);
     this.#contact.sweep();
   }
 
@@ -178,8 +178,8 @@ export class LedRollout {
   async send(row: DeviceRow): Promise<void> {
     const { count, isLeading, wake } = this.#deps;
     const order = await this.#firmware.findOrder(row);
-    const mayGo = (): boolean => isLeading() && this.machine.maySend(row);
-    const outcome = order ? await this.#contact.send(row.device, order, mayGo) : ({ kind: 'unsent' } as const);
+    const maySend = (): boolean => isLeading() && this.machine.maySend(row);
+    const outcome = order ? await this.#contact.send(row.device, order, maySend) : ({ kind: 'unsent' } as const);
     count(`order-${outcome.kind}`);
     this.machine.onSent(row, outcome);
     wake();
@@ -193,10 +193,10 @@ export class LedRollout {
     const { host, onStep, stored } = this.#deps;
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
-    if (this.machine.onPull(row)) void this.#look(row);
+    if (this.machine.onPull(row)) void this.#checkDevice(row);
     // Wait for an order in flight. It must not arrive after the progress that this reply causes.
     const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
-    await waitUntil(host.parts.clock, askWaitMs, isSettled, onStep);
+    await waitUntil(host.parts.clock, pullWaitMs, isSettled, onStep);
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
     return this.machine.mayReplyToPull(row) ? order : undefined;
@@ -234,7 +234,7 @@ export class LedRollout {
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
     const { clock, random } = this.#deps.host.parts;
     const pause = createYield(clock);
-    let left = capacity;
+    let remaining = capacity;
     for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
         const state = info.state === 'online' ? 'online' : 'absent';
@@ -242,7 +242,7 @@ export class LedRollout {
         const newer = this.#deps.findSelecting(this, info);
         if (newer !== undefined) list.newer.set(info.device, newer);
         if (row !== undefined) list.known.set(row, state);
-        else if ((left -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
+        else if ((remaining -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
         else list.isWhole = false;
       }
       await pause();
@@ -254,14 +254,14 @@ export class LedRollout {
     if ((await this.#firmware.check()) !== undefined) this.#deps.wake();
   }
 
-  async #look(row: DeviceRow): Promise<void> {
+  async #checkDevice(row: DeviceRow): Promise<void> {
     const { host, count, wake } = this.#deps;
-    const facts = await this.#contact.inspect(row).catch((error: unknown) => {
+    const snapshot = await this.#contact.inspect(row).catch((error: unknown) => {
       count('look-failed');
       host.parts.logger.debug('a rollout has not read a device, and retries', { device: row.device, error });
       return undefined;
     });
-    this.machine.onChecked(row, facts);
+    this.machine.onChecked(row, snapshot);
     if (this.#isStopped) this.#contact.sweep(true);
     wake();
   }
@@ -276,14 +276,14 @@ export class LedRollout {
     if (row !== undefined && row.state !== 'done') this.#deps.wake();
   }
 
-  #onEvent({ device, name, data, sign }: SignEvent): void {
+  #onEvent({ device, name, data, sign }: FirmwareEvent): void {
     const row = this.machine.rows.find(device);
     if (row === undefined) return;
-    this.#onSign(row, sign);
-    if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#answerPull(device, data);
+    this.#onStatus(row, sign);
+    if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#replyToPull(device, data);
   }
 
-  async #answerPull(device: string, data: unknown): Promise<void> {
+  async #replyToPull(device: string, data: unknown): Promise<void> {
     try {
       const order = await this.pullOrder(device);
       if (order !== undefined) await this.#contact.dialect.pull?.reply(this.#contact.sender(device), data, order);
@@ -298,7 +298,7 @@ export class LedRollout {
     }
   }
 
-  #onSign(row: DeviceRow, { version, progress }: Sign): void {
+  #onStatus(row: DeviceRow, { version, progress }: FirmwareStatus): void {
     const { state } = row;
     if (this.#contact.isTargetVersion(version)) this.machine.onVersion(row);
     if (progress !== undefined) this.machine.onProgress(row, progress);

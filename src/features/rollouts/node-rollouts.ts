@@ -7,9 +7,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { registry } from '../../state/registry/feature.js';
 import { files } from '../files/feature.js';
-import { HeardSigns } from './heard-signs.js';
+import { FirmwareStatusCache } from './heard-signs.js';
 import { holdWrites } from './hold-writes.js';
-import { LeaderAnswers } from './leader-answers.js';
+import { LeaderHandlers } from './leader-answers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { ProgressTracker } from './progress-tracker.js';
 import { RolloutLeader } from './rollout-leader.js';
@@ -18,30 +18,30 @@ import { rolloutMetrics } from './rollout-metrics.js';
 /** Name of the registry election that chooses the leader of all rollouts. */
 export const election = 'scalebus.rollouts';
 
-const pauses = { backoffMs: 200, backoffMaxMs: 10_000 };
+const backoff = { backoffMs: 200, backoffMaxMs: 10_000 };
 
 /**
  * The rollout state of one node. It holds the rollout documents, caches the firmware status of devices, and runs the
  * `RolloutLeader` while this node has won the election.
  */
 export class NodeRollouts {
-  readonly heard: HeardSigns;
+  readonly heard: FirmwareStatusCache;
   readonly documents = new Map<string, RolloutSettings>();
   /** Name of the leader node, as last seen by this node. */
   leaderName: string | undefined;
   readonly #host: FeatureHost;
   readonly #events: Record<string, number> = {};
   readonly #stopped = new AbortController();
-  readonly #ends = new Listeners<void>();
+  readonly #stopListeners = new Listeners<void>();
   readonly #unlistens = new Map<string, Unlisten>();
   readonly #tracker: ProgressTracker;
   /** The election loop, which ends after `stop`. */
-  readonly #standing: Promise<void>;
-  #term: { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined;
+  readonly #electionLoop: Promise<void>;
+  #term: { readonly leader: RolloutLeader; readonly answers: LeaderHandlers } | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
-    this.heard = new HeardSigns(host);
+    this.heard = new FirmwareStatusCache(host);
     this.#tracker = new ProgressTracker({
       host,
       count: (event) => this.#count(event),
@@ -57,16 +57,16 @@ export class NodeRollouts {
       });
     const members = host.members$.subscribe(() => this.#term?.leader.onMembersChanged());
     const metrics = new CounterMetrics(host.parts, () => [rolloutMetrics.events.reading(this.#events)]);
-    this.#ends.add(() => {
+    this.#stopListeners.add(() => {
       leaders.unsubscribe();
       members.unsubscribe();
       metrics.stop();
     });
-    this.#standing = this.#stand();
+    this.#electionLoop = this.#runElectionLoop();
   }
 
   /** The leader and its request handlers. Defined only while this node is the leader and is ready. */
-  get term(): { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined {
+  get term(): { readonly leader: RolloutLeader; readonly answers: LeaderHandlers } | undefined {
     return this.#term?.leader.isReady === true ? this.#term : undefined;
   }
 
@@ -95,16 +95,16 @@ export class NodeRollouts {
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#term?.leader.stop();
-    this.#ends.tell();
+    this.#stopListeners.tell();
     this.#tracker.configure([]);
     holdWrites(this.#host, []);
     for (const unlisten of this.#unlistens.values()) unlisten();
-    await this.#standing;
+    await this.#electionLoop;
   }
 
-  async #stand(): Promise<void> {
+  async #runElectionLoop(): Promise<void> {
     const { clock, logger, random } = this.#host.parts;
-    const faults = new WarningLog(clock, logger);
+    const errorLog = new WarningLog(clock, logger);
     const { signal } = this.#stopped;
     for (let failures = 0; !signal.aborted;) {
       const begunAt = clock.now();
@@ -113,9 +113,9 @@ export class NodeRollouts {
       } catch (error) {
         if (this.#stopped.signal.aborted || readField(error, 'code') === 'stopped') return;
         this.#count('lead-lost');
-        faults.warn('this node has stopped leading the rollouts; check the registry', election, { error });
-        failures = clock.now() - begunAt > pauses.backoffMaxMs ? 0 : failures + 1;
-        await waitFor(clock, retryDelayMs(pauses, failures, random), (end) => this.#ends.add(end));
+        errorLog.warn('this node has stopped leading the rollouts; check the registry', election, { error });
+        failures = clock.now() - begunAt > backoff.backoffMaxMs ? 0 : failures + 1;
+        await waitFor(clock, retryDelayMs(backoff, failures, random), (end) => this.#stopListeners.add(end));
       }
     }
   }
@@ -129,7 +129,7 @@ export class NodeRollouts {
       const { documents, heard } = this;
       const count = (event: string): void => this.#count(event);
       const leader = new RolloutLeader({ host, files: host.api(files), documents, heard, count }, lock);
-      this.#term = { leader, answers: new LeaderAnswers(host, leader) };
+      this.#term = { leader, answers: new LeaderHandlers(host, leader) };
       this.#count('lead-taken');
       await leader.run();
     } finally {

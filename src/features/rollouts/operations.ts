@@ -35,7 +35,7 @@ export const operations = [
       output: (all, tenant) => all.flatMap((status) => findOwnStatus(status, tenant) ?? []),
     },
     http: 'GET /api/rollouts',
-    answer: (_input, request) => (isServed(request) ? askInScope(request, wires.list, {}) : []),
+    answer: (_input, request) => (isServed(request) ? requestInScope(request, wires.list, {}) : []),
     relay: (_input, { call, caller }) => call(inScope({}, caller)),
     cli: { usage: 'rollout ls', empty: 'there is no rollout', lines: statusToLine },
   }),
@@ -45,7 +45,7 @@ export const operations = [
     summary: 'show the progress of a rollout',
     wire: wires.status,
     http: 'GET /api/rollouts/status',
-    answer: (input, request) => askInScope(request, wires.status, input),
+    answer: (input, request) => requestInScope(request, wires.status, input),
     cli: { usage: 'rollout status <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -55,7 +55,7 @@ export const operations = [
     wire: wires.devices,
     tenants: { input: toClusterInput, output: toOwnPage },
     http: 'GET /api/rollouts/devices',
-    answer: (input, request) => askInScope(request, wires.devices, input),
+    answer: (input, request) => requestInScope(request, wires.devices, input),
     relay: callInScope,
     commands: ['rollout devices'],
   }),
@@ -102,7 +102,7 @@ export const operations = [
     summary: 'pause a rollout; devices that already have an update order continue',
     wire: wires.pause,
     http: 'POST /api/rollouts/pause',
-    answer: (input, request) => askInScope(request, wires.pause, input),
+    answer: (input, request) => requestInScope(request, wires.pause, input),
     cli: { usage: 'rollout pause <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -110,7 +110,7 @@ export const operations = [
     summary: 'resume a paused or halted rollout',
     wire: wires.resume,
     http: 'POST /api/rollouts/resume',
-    answer: (input, request) => askInScope(request, wires.resume, input),
+    answer: (input, request) => requestInScope(request, wires.resume, input),
     cli: { usage: 'rollout resume <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -118,7 +118,7 @@ export const operations = [
     summary: 'cancel a rollout permanently; devices that already have an update order continue',
     wire: wires.cancel,
     http: 'POST /api/rollouts/cancel',
-    answer: (input, request) => askInScope(request, wires.cancel, input),
+    answer: (input, request) => requestInScope(request, wires.cancel, input),
     cli: { usage: 'rollout cancel <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -128,7 +128,7 @@ export const operations = [
     wire: wires.retry,
     http: 'POST /api/rollouts/retry',
     audit: ['name', 'device'],
-    answer: (input, request) => askInScope(request, wires.retry, input),
+    answer: (input, request) => requestInScope(request, wires.retry, input),
     cli: { usage: 'rollout retry <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -165,7 +165,11 @@ function requireServed(request: OperationRequest): void {
   if (!isServed(request)) throw new ClusterError('not-found', rolloutService.absent.text, { ran: false });
 }
 
-function askInScope<W extends Wire>(request: OperationRequest, wire: W, input: WireInput<W>): Promise<WireOutput<W>> {
+function requestInScope<W extends Wire>(
+  request: OperationRequest,
+  wire: W,
+  input: WireInput<W>,
+): Promise<WireOutput<W>> {
   requireServed(request);
   return request.invoke(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
 }

@@ -21,9 +21,9 @@ export interface TrackerDeps {
   readonly stopped: AbortSignal;
 }
 
-const [waitMs, callMs, againMs] = [20_000, 2000, 500];
+const [waitMs, callTimeoutMs, retryMs] = [20_000, 2000, 500];
 /** Number of other nodes to which each attempt sends the progress. */
-const nodesAsked = 2;
+const fanOut = 2;
 
 /**
  * Delays the acknowledgement of a progress message until the progress would survive a failure of this node: another
@@ -49,24 +49,24 @@ export class ProgressTracker {
   }
 
   #hold(device: DeviceRef, message: DeviceMessage): Promise<boolean> | undefined {
-    const spoken = this.#dialects.get(device.product);
-    if (spoken === undefined) return undefined;
-    for (const dialect of spoken) {
+    const productDialects = this.#dialects.get(device.product);
+    if (productDialects === undefined) return undefined;
+    for (const dialect of productDialects) {
       const progress = findProgress(dialect, message);
-      if (progress !== undefined) return this.#keep(refToName(device), withoutUndefined(progress));
+      if (progress !== undefined) return this.#store(refToName(device), withoutUndefined(progress));
     }
     return undefined;
   }
 
-  async #keep(device: string, progress: Progress): Promise<boolean> {
+  async #store(device: string, progress: Progress): Promise<boolean> {
     const { host, count, stopped } = this.#deps;
     const { clock, logger } = host.parts;
     const endAt = clock.now() + waitMs;
-    const isWanted = (): boolean => !stopped.aborted && clock.now() < endAt;
+    const shouldRetry = (): boolean => !stopped.aborted && clock.now() < endAt;
     const onRetry = (error: unknown): void =>
       logger.debug('the progress of a device is not kept yet', { device, error });
-    const plan = { budget: 'rollouts', pause: againMs, isWanted, onRetry };
-    if (await retryWhile(clock, plan, () => this.#tryToKeep(device, progress))) return true;
+    const plan = { budget: 'rollouts', pause: retryMs, isWanted: shouldRetry, onRetry };
+    if (await retryWhile(clock, plan, () => this.#tryToStore(device, progress))) return true;
     count('progress-unkept');
     return false;
   }
@@ -75,18 +75,18 @@ export class ProgressTracker {
    * Resolves when any other node, or the leader on this node, has stored the progress. Rejects if all fail or there is
    * none.
    */
-  async #tryToKeep(device: string, progress: Progress): Promise<true> {
+  async #tryToStore(device: string, progress: Progress): Promise<true> {
     const { host, findLeader } = this.#deps;
     const others = nodesOf(host.rpc, rolloutService).filter((node) => node !== host.name);
     shuffle(host.parts.random, others);
-    const keepAt = (node: string): Promise<unknown> =>
-      callWire(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callMs, ...singleAttempt });
+    const storeAt = (node: string): Promise<unknown> =>
+      callWire(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callTimeoutMs, ...singleAttempt });
     const leader = findLeader();
-    const ways = [
-      ...others.slice(0, nodesAsked).map(keepAt),
+    const attempts = [
+      ...others.slice(0, fanOut).map(storeAt),
       ...(leader ? [leader.storeProgress(device, progress)] : []),
     ];
-    await Promise.any(ways);
+    await Promise.any(attempts);
     return true;
   }
 }

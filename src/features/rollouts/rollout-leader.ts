@@ -10,7 +10,7 @@ import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { isSelected } from './device-contact.js';
-import { type LedDeps, LedRollout } from './led-rollout.js';
+import { type RolloutDriverDeps, RolloutDriver } from './led-rollout.js';
 import { isOpen } from './machine/device-rows.js';
 import type { Progress } from './machine/device-signs.js';
 import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.js';
@@ -18,13 +18,13 @@ import { countCapacity } from './rollout-capacity.js';
 import { readHeads, RolloutStore } from './rollout-store.js';
 import { leaderWaitMs } from './wires.js';
 
-export interface LeaderDeps extends Pick<LedDeps, 'host' | 'files' | 'heard' | 'count'> {
+export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'heard' | 'count'> {
   /** The rollout documents that this node has loaded, by name. They can lag behind the registry. */
   readonly documents: ReadonlyMap<string, RolloutSettings>;
 }
 
 /** Minimum pause between steps, so that nearby changes share one commit. */
-const gatherMs = 10;
+const batchDelayMs = 10;
 const [tickMs, idleMs] = [1000, 3_600_000];
 
 /**
@@ -35,7 +35,7 @@ const [tickMs, idleMs] = [1000, 3_600_000];
  * ready (`isReady`) after its first stored step, and stops for good when the lock is lost, a step fails or `stop` is
  * called. Each step:
  * 1. starts, reconfigures or retires rollouts to match the documents;
- * 2. steps every `LedRollout`;
+ * 2. steps every `RolloutDriver`;
  * 3. commits their changes to the registry;
  * 4. sends the new orders, and starts listing devices in the background.
  *
@@ -44,15 +44,15 @@ const [tickMs, idleMs] = [1000, 3_600_000];
  */
 export class RolloutLeader {
   readonly #deps: LeaderDeps;
-  readonly #ledDeps: LedDeps;
+  readonly #driverDeps: RolloutDriverDeps;
   readonly #lock: RegistryLock;
   readonly #store: RolloutStore;
-  readonly #faults: WarningLog;
-  readonly #all = new Set<LedRollout>();
+  readonly #errorLog: WarningLog;
+  readonly #all = new Set<RolloutDriver>();
   /** The rollouts by product. Only rollouts of the same product can compete for a device. */
-  readonly #byProduct = new Map<string, readonly LedRollout[]>();
+  readonly #byProduct = new Map<string, readonly RolloutDriver[]>();
   /** For each halted rollout, the function that clears its health warning. */
-  readonly #halts = new Map<LedRollout, () => void>();
+  readonly #haltWarnings = new Map<RolloutDriver, () => void>();
   readonly #wakes = new Listeners<void>();
   readonly #steps = new Listeners<void>();
   /** Number of steps that have begun. */
@@ -64,16 +64,16 @@ export class RolloutLeader {
   /** True if the next step must compare the rollouts with the documents. */
   #isSyncDue = true;
   #isListing = false;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(deps: LeaderDeps, lock: RegistryLock) {
     const { host } = deps;
     this.#deps = deps;
     this.#lock = lock;
     this.#store = new RolloutStore(host.api(registry), lock);
-    this.#faults = new WarningLog(host.parts.clock, host.parts.logger);
-    const others = (own: LedRollout): readonly LedRollout[] => this.#byProduct.get(own.settings.product) ?? [];
-    this.#ledDeps = {
+    this.#errorLog = new WarningLog(host.parts.clock, host.parts.logger);
+    const others = (own: RolloutDriver): readonly RolloutDriver[] => this.#byProduct.get(own.settings.product) ?? [];
+    this.#driverDeps = {
       ...deps,
       isLeading: () => this.isLeading,
       wake: () => this.wake(),
@@ -101,7 +101,7 @@ export class RolloutLeader {
   }
 
   get isLeading(): boolean {
-    return !this.#isOver && this.#lock.isHeld;
+    return !this.#isStopped && this.#lock.isHeld;
   }
 
   /** True once the leader has loaded the rollouts and stored its first step, so that it can serve requests. */
@@ -110,7 +110,7 @@ export class RolloutLeader {
   }
 
   /** The rollouts that have a document, which excludes retired ones. */
-  get rollouts(): readonly LedRollout[] {
+  get rollouts(): readonly RolloutDriver[] {
     return [...this.#all].filter(({ machine }) => machine.head.state !== 'retired');
   }
 
@@ -125,12 +125,12 @@ export class RolloutLeader {
         const isActive = [...this.#all].some(
           ({ isActive: isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.scheduled.size > 0,
         );
-        await sleep(clock, gatherMs);
+        await sleep(clock, batchDelayMs);
         await waitUntil(
           clock,
           isActive ? tickMs : idleMs,
           () => this.#isWoken,
-          (look) => this.#wakes.add(look),
+          (listener) => this.#wakes.add(listener),
         );
       }
     } finally {
@@ -140,7 +140,7 @@ export class RolloutLeader {
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     this.wake();
     this.#steps.tell();
   }
@@ -174,8 +174,8 @@ export class RolloutLeader {
     await waitUntil(
       this.#deps.host.parts.clock,
       leaderWaitMs,
-      () => isStored() || this.#isOver,
-      (look) => this.#steps.add(look),
+      () => isStored() || this.#isStopped,
+      (listener) => this.#steps.add(listener),
     );
     if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: ask again');
   }
@@ -241,7 +241,7 @@ export class RolloutLeader {
     for (const { rollout, head, orders } of changes) {
       for (const row of orders) void rollout.send(row);
       if (head !== undefined) this.#report(rollout, head);
-      await this.#removeIfOver(rollout);
+      await this.#removeIfFinished(rollout);
       await pause();
     }
     if (!this.#isListing) void this.#listDevices();
@@ -269,7 +269,7 @@ export class RolloutLeader {
     }
   }
 
-  #begin(settings: RolloutSettings, earlier: LedRollout | undefined): void {
+  #begin(settings: RolloutSettings, earlier: RolloutDriver | undefined): void {
     const { clock, random } = this.#deps.host.parts;
     const nowMs = Math.floor(clock.wallMs());
     const head = createHead(nowMs.toString(36) + random.below(36 ** 5).toString(36), settings, nowMs);
@@ -278,8 +278,8 @@ export class RolloutLeader {
     this.#add(isPaused ? { ...head, state: 'paused' } : head, false).start();
   }
 
-  #add(head: RolloutHead, isStored: boolean): LedRollout {
-    const rollout = new LedRollout(this.#ledDeps, head, isStored);
+  #add(head: RolloutHead, isStored: boolean): RolloutDriver {
+    const rollout = new RolloutDriver(this.#driverDeps, head, isStored);
     const { product } = head.settings;
     this.#all.add(rollout);
     this.#byProduct.set(product, [...(this.#byProduct.get(product) ?? []), rollout]);
@@ -287,18 +287,18 @@ export class RolloutLeader {
     return rollout;
   }
 
-  #drop(rollout: LedRollout): void {
+  #drop(rollout: RolloutDriver): void {
     const { product } = rollout.settings;
     const rest = this.#byProduct.get(product)?.filter((other) => other !== rollout) ?? [];
     if (rest.length === 0) this.#byProduct.delete(product);
     else this.#byProduct.set(product, rest);
     rollout.stop();
     this.#all.delete(rollout);
-    this.#halts.get(rollout)?.();
-    this.#halts.delete(rollout);
+    this.#haltWarnings.get(rollout)?.();
+    this.#haltWarnings.delete(rollout);
   }
 
-  async #removeIfOver(rollout: LedRollout): Promise<void> {
+  async #removeIfFinished(rollout: RolloutDriver): Promise<void> {
     const { head, rows } = rollout.machine;
     // The devices of a removed tenant will never finish their orders.
     if (head.state !== 'retired' || (rows.open.size > 0 && rollout.tenantPhase !== 'removing')) return;
@@ -306,15 +306,15 @@ export class RolloutLeader {
     await this.#store.remove(head.id, rows.pageCount);
   }
 
-  #report(rollout: LedRollout, { haltReason, settings: { name } }: RolloutHead): void {
+  #report(rollout: RolloutDriver, { haltReason, settings: { name } }: RolloutHead): void {
     const { host, count } = this.#deps;
     if (haltReason === undefined) {
-      this.#halts.get(rollout)?.();
-      this.#halts.delete(rollout);
-    } else if (!this.#halts.has(rollout)) {
+      this.#haltWarnings.get(rollout)?.();
+      this.#haltWarnings.delete(rollout);
+    } else if (!this.#haltWarnings.has(rollout)) {
       const remedy = `see scalebus rollout devices ${name} --state failed; then resume it, or apply another version`;
-      const concern = { kind: 'stopped', subject: `rollout ${name}`, message: haltReason, remedy } as const;
-      this.#halts.set(rollout, healthOf(host).raise({ ...concern, check: 'rollout' }));
+      const warning = { kind: 'stopped', subject: `rollout ${name}`, message: haltReason, remedy } as const;
+      this.#haltWarnings.set(rollout, healthOf(host).raise({ ...warning, check: 'rollout' }));
       host.parts.logger.warn('a rollout has halted', { rollout: name, reason: haltReason, remedy });
       count('halted');
     }
@@ -327,7 +327,7 @@ export class RolloutLeader {
     this.#isListing = false;
   }
 
-  async #list(rollout: LedRollout): Promise<void> {
+  async #list(rollout: RolloutDriver): Promise<void> {
     const { name, product } = rollout.settings;
     try {
       const hasMore = await rollout.list(countCapacity(name, this.#all));
@@ -336,13 +336,13 @@ export class RolloutLeader {
       for (const other of others) if (other !== rollout) other.listSoon();
     } catch (error) {
       rollout.listSoon();
-      if (!this.#isOver) this.#faults.warn('a rollout cannot list its devices; it retries', name, { name, error });
+      if (!this.#isStopped) this.#errorLog.warn('a rollout cannot list its devices; it retries', name, { name, error });
     }
     this.wake();
   }
 }
 
-function hasOpenOrder(rollouts: readonly LedRollout[], device: string): boolean {
+function hasOpenOrder(rollouts: readonly RolloutDriver[], device: string): boolean {
   return rollouts.some(({ machine }) => {
     const row = machine.rows.find(device);
     return row !== undefined && isOpen(row);

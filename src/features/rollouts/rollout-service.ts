@@ -29,12 +29,12 @@ type Term = NonNullable<NodeRollouts['term']>;
 type Call = Pick<CallContext, 'headers' | 'signal'>;
 
 /** Marks a call that another node has forwarded, so that it is not forwarded again. */
-const passedHeader = 'scalebus-passed';
-const [askAgainMs, watchMs] = [100, 500];
+const forwardedHeader = 'scalebus-passed';
+const [retryIntervalMs, watchIntervalMs] = [100, 500];
 /** How long a device's request for its order waits for a leader. It is short, because the device is waiting. */
 const orderWaitMs = 5000;
 /** Maximum wait for the leader to start a document that is already in the registry. */
-const startMs = 3000;
+const documentWaitMs = 3000;
 
 const scoped = { scope: list(text({ min: 0 }), { max: 1000 }) };
 const named = { ...scoped, name: text({ required: true, max: 300 }) };
@@ -72,7 +72,7 @@ export function rolloutHandlers(
     retry: async (given, call) =>
       route.runForRollout(wires.retry, check(inputs.retry, given), call, ({ answers }, input) => answers.retry(input)),
     async *watch(given, call) {
-      for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchMs)) {
+      for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchIntervalMs)) {
         const now = await status(given, call);
         if (last !== (last = JSON.stringify(now))) yield now;
         if (now.state !== 'running' && now.state !== 'paused') return;
@@ -142,21 +142,21 @@ class LeaderRoute {
       const { term, leaderName: node = name } = this.#node;
       if (term !== undefined) return local(term, input);
       const timeoutMs = Math.floor(endAt - parts.clock.now());
-      if (passedHeader in headers || timeoutMs <= 0 || signal.aborted) {
+      if (forwardedHeader in headers || timeoutMs <= 0 || signal.aborted) {
         throw new ClusterError('unavailable', 'no node leads the rollouts now: check the registry', {
           ran: false,
           cause,
         });
       }
       try {
-        const isThere = node !== name && nodesOf(rpc, rolloutService).includes(node);
-        const options = { node, timeoutMs, headers: { [passedHeader]: name }, [retriedByCaller]: isFailover };
-        if (isThere) return await callWire(rpc, wire, input, options);
+        const isReachable = node !== name && nodesOf(rpc, rolloutService).includes(node);
+        const options = { node, timeoutMs, headers: { [forwardedHeader]: name }, [retriedByCaller]: isFailover };
+        if (isReachable) return await callWire(rpc, wire, input, options);
       } catch (error) {
-        if (!mayAskAgain(wire, ClusterError.from(error, 'internal'))) throw error;
+        if (!mayRetry(wire, ClusterError.from(error, 'internal'))) throw error;
         cause = error;
       }
-      await sleep(parts.clock, retryPauseMs(parts.clock, { budget: 'rollouts', pause: askAgainMs }, cause));
+      await sleep(parts.clock, retryPauseMs(parts.clock, { budget: 'rollouts', pause: retryIntervalMs }, cause));
     }
   }
 
@@ -167,12 +167,12 @@ class LeaderRoute {
       leader.rollouts.find(({ settings }) => settings.name === name)?.settings.revision === info?.revision;
     // Changing only a comment creates a revision that never reaches the leader, so wait only once for each revision.
     if (hasIt() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
-    await waitUntil(clock, startMs, hasIt, (look) => leader.onStep(look));
+    await waitUntil(clock, documentWaitMs, hasIt, (listener) => leader.onStep(listener));
     if (info !== undefined) this.#awaited.set(name, info.revision);
   }
 }
 
-function mayAskAgain({ name }: Wire, error: ClusterError): boolean {
+function mayRetry({ name }: Wire, error: ClusterError): boolean {
   if (error.code === 'unavailable') return true;
   const isLost = isFailover(error) || error.code === 'stopped';
   return isLost && (!mayHaveRun(error) || (name !== 'retry' && name !== 'resume'));

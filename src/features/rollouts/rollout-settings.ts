@@ -37,8 +37,8 @@ export function documentToSettings(document: ResourceDocument): RolloutSettings 
   };
 }
 
-function readWaves(texts: readonly string[]): readonly Wave[] {
-  const waves = texts.map((text): Wave => {
+function readWaves(sizes: readonly string[]): readonly Wave[] {
+  const waves = sizes.map((text): Wave => {
     if (text === 'all') return { percent: 100 };
     return text.endsWith('%') ? { percent: Number.parseFloat(text) } : { count: Number(text) };
   });
@@ -46,7 +46,7 @@ function readWaves(texts: readonly string[]): readonly Wave[] {
   for (const wave of waves) {
     const [unit, size] = 'count' in wave ? (['count', wave.count] as const) : (['percent', wave.percent] as const);
     if (size <= last[unit] || last.percent === 100) {
-      throw optionError('waves', 'give growing sizes, because each includes the waves before it', texts.join(', '));
+      throw optionError('waves', 'give growing sizes, because each includes the waves before it', sizes.join(', '));
     }
     last[unit] = size;
   }

@@ -13,8 +13,8 @@ export interface RolloutChanges {
 }
 
 const root = '/rollouts';
-const ledPath = `${root}/led`;
-const ledPeriodMs = 60_000;
+const heartbeatPath = `${root}/led`;
+const heartbeatPeriodMs = 60_000;
 const format = 1;
 /** Number of pages under one registry prefix, which one request reads. */
 const pagesPerGroup = 32;
@@ -28,7 +28,7 @@ const [commitWritesMax, commitLengthMax] = [64, 300_000];
 export class RolloutStore {
   readonly #registry: Registry;
   readonly #lock: RegistryLock;
-  #ledMs: number | undefined;
+  #heartbeatMs: number | undefined;
 
   constructor(registry: Registry, lock: RegistryLock) {
     this.#registry = registry;
@@ -37,9 +37,9 @@ export class RolloutStore {
 
   /** Returns the time of the last `writeHeartbeat`, accurate to one minute. */
   async readHeartbeat(): Promise<number | undefined> {
-    const entry = await this.#registry.get(ledPath);
-    this.#ledMs = entry && Number(entry.value);
-    return this.#ledMs;
+    const entry = await this.#registry.get(heartbeatPath);
+    this.#heartbeatMs = entry && Number(entry.value);
+    return this.#heartbeatMs;
   }
 
   /**
@@ -47,13 +47,16 @@ export class RolloutStore {
    * halt caused by an old heartbeat MUST be stored first, because this call overwrites the evidence.
    */
   async writeHeartbeat(nowMs: number | undefined): Promise<void> {
-    const ledMs = this.#ledMs;
-    const isFresh = nowMs !== undefined && ledMs !== undefined && Math.abs(nowMs - ledMs) < ledPeriodMs;
-    if (isFresh || nowMs === ledMs) return;
+    const heartbeatMs = this.#heartbeatMs;
+    const isFresh =
+      nowMs !== undefined && heartbeatMs !== undefined && Math.abs(nowMs - heartbeatMs) < heartbeatPeriodMs;
+    if (isFresh || nowMs === heartbeatMs) return;
     await this.#commit([
-      nowMs === undefined ? { type: 'delete', path: ledPath } : { type: 'put', path: ledPath, value: String(nowMs) },
+      nowMs === undefined
+        ? { type: 'delete', path: heartbeatPath }
+        : { type: 'put', path: heartbeatPath, value: String(nowMs) },
     ]);
-    this.#ledMs = nowMs;
+    this.#heartbeatMs = nowMs;
   }
 
   /** Reads the rows of a rollout in order, one page at a time. */

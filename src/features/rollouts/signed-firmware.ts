@@ -10,7 +10,7 @@ import type { RolloutMachine } from './machine/rollout-machine.js';
 /** How long the result of one signing is reused for further orders. */
 const reuseMs = 5000;
 /** A signed URL stays valid for about this long after the deadline of its order. */
-const spareMs = 60_000;
+const expiryMarginMs = 60_000;
 
 /**
  * Signs the URL of a rollout's firmware file. The URL is signed when an order is sent, so a device that returns after
@@ -55,9 +55,9 @@ export class SignedFirmware {
     const machine = this.#machine;
     const { file: name, timeoutMs, protocol } = machine.head.settings;
     try {
-      const file = await this.#files.sign(name, { expiresIn: `${timeoutMs + spareMs}ms` });
+      const file = await this.#files.sign(name, { expiresIn: `${timeoutMs + expiryMarginMs}ms` });
       machine.onFile(file.sha256);
-      machine.fileError ??= findUrlFault(file, dialects[protocol].urlLengthMax);
+      machine.fileError ??= findUrlError(file, dialects[protocol].urlLengthMax);
       return machine.fileError === undefined ? file : undefined;
     } catch (error) {
       const isMissing = readField(error, 'code') === 'not-found';
@@ -69,7 +69,7 @@ export class SignedFirmware {
   }
 }
 
-function findUrlFault({ url }: SignedFile, lengthMax: number | undefined): string | undefined {
+function findUrlError({ url }: SignedFile, lengthMax: number | undefined): string | undefined {
   if (lengthMax === undefined) return undefined;
   if (url === undefined) return 'these devices download over HTTP: configure a URL for the files of the cluster';
   if (url.length <= lengthMax) return undefined;

@@ -28,12 +28,12 @@ export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutSta
   const { product, file, reason } = status;
   const name = findOwnName(tenant, status.name);
   if (name === undefined) return undefined;
-  const texts = {
+  const translated = {
     product: toOwnName(product),
     file: toOwnName(file),
     ...(reason && { reason: stripTenantPrefixes(tenant, reason) }),
   };
-  return { ...status, ...texts, name };
+  return { ...status, ...translated, name };
 }
 
 /** Translates a page of devices to the tenant's names, and omits the devices of others. */

@@ -2,7 +2,7 @@ import { call, stream } from '../../cluster/rpc/contract.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.js';
-import type { Heard } from './heard-signs.js';
+import type { CachedFirmwareStatus } from './heard-signs.js';
 import type { Progress } from './machine/device-signs.js';
 
 /** The device scope of the user on whose behalf a call is made. Without it, all devices are allowed. */
@@ -51,7 +51,7 @@ export const wires = {
 export const memberWires = {
   order: defineWire(rolloutService, 'order', call<{ readonly device: string }, FirmwareOrder | null>(idempotent)),
   isUpdating: defineWire(rolloutService, 'isUpdating', call<{ readonly device: string }, boolean>(idempotent)),
-  heard: defineWire(rolloutService, 'heard', call<{ readonly device: string }, Heard>(idempotent)),
+  heard: defineWire(rolloutService, 'heard', call<{ readonly device: string }, CachedFirmwareStatus>(idempotent)),
   keep: defineWire(
     rolloutService,
     'keep',

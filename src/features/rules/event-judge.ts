@@ -13,10 +13,14 @@ export type Verdict = string | boolean;
  * Evaluates the expressions that a rule needs before it accepts an event. Without `event` it evaluates only `where`
  * (see `isWhereFirst`). Returns a promise if the evaluation yields to the event loop.
  */
-export type JudgeEvent = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
+export type EventEvaluator = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
 
-/** Creates the `JudgeEvent` function for one version of a rule. */
-export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, scheduler?: RuleScheduler): JudgeEvent {
+/** Creates the `EventEvaluator` function for one version of a rule. */
+export function createEventEvaluator(
+  rule: CompiledRule,
+  joins: RuleJoins | undefined,
+  scheduler?: RuleScheduler,
+): EventEvaluator {
   const { where } = rule.plan;
   const run = (given: RuleMessage, event: RuleEvent | undefined): Verdict => {
     if (event !== undefined) {

@@ -7,15 +7,15 @@ import { isTransient } from '../../base/failures.js';
 import type { RuleMessage } from '../../expression/api.js';
 import type { Sinks } from '../../state/sinks/api.js';
 import { isAtLimit } from '../../state/streams/api/engine.js';
-import { joinRetries, type RetryPlace, type StepTarget } from './step-retries.js';
+import { joinRetries, type RetrySlot, type StepTarget } from './step-retries.js';
 
 /**
- * The property of a message that holds its `KeptOutputs`. Steps copy messages with all their properties, so it reaches
+ * The property of a message that holds its `OutputTracker`. Steps copy messages with all their properties, so it reaches
  * every step.
  */
 const outputsKey = Symbol('kept outputs');
 
-export interface KeptOutputsDeps {
+export interface OutputTrackerDeps {
   readonly sinks: Pick<Sinks, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
@@ -45,23 +45,23 @@ export class OpenStep implements Live<OpenStep> {
  * Tracks the outputs that the actions for one message send to streams, bridges and other rules, until they are stored.
  * Steps do not wait for that, so an unavailable stream does not delay an alarm.
  */
-export class KeptOutputs {
-  readonly #deps: KeptOutputsDeps;
+export class OutputTracker {
+  readonly #deps: OutputTrackerDeps;
   readonly #openSteps: LiveList<OpenStep> | undefined;
   /**
    * The combined result of all outputs so far. It is not an array, because after one backlog V8 would allocate that
    * array literal in the old generation, which would promote all of its contents too.
    */
-  #isKept: Promise<boolean> | undefined;
+  #allStored: Promise<boolean> | undefined;
 
   /** Each step is listed in `openSteps` until its target has stored the output. */
-  constructor(deps: KeptOutputsDeps, openSteps?: LiveList<OpenStep>) {
+  constructor(deps: OutputTrackerDeps, openSteps?: LiveList<OpenStep>) {
     this.#deps = deps;
     this.#openSteps = openSteps;
   }
 
   /** Returns the tracker of a message. Only messages whose outputs must survive a failure of this node have one. */
-  static find(message: RuleMessage & { readonly [outputsKey]?: KeptOutputs }): KeptOutputs | undefined {
+  static find(message: RuleMessage & { readonly [outputsKey]?: OutputTracker }): OutputTracker | undefined {
     return message[outputsKey];
   }
 
@@ -82,10 +82,10 @@ export class KeptOutputs {
     return reached;
   }
 
-  /** Tracks further work like an output. `kept` resolves with false if the work must be repeated. */
-  waitFor(kept: Promise<boolean>): void {
-    const before = this.#isKept;
-    this.#isKept = before === undefined ? kept : Promise.all([before, kept]).then(areTrue);
+  /** Tracks further work like an output. `stored` resolves with false if the work must be repeated. */
+  waitFor(stored: Promise<boolean>): void {
+    const before = this.#allStored;
+    this.#allStored = before === undefined ? stored : Promise.all([before, stored]).then(areTrue);
   }
 
   /**
@@ -94,7 +94,7 @@ export class KeptOutputs {
    */
   send<Result>(target: StepTarget, attempt: () => Promise<Result>): Promise<Result> {
     const first = attempt();
-    this.waitFor(this.#repeat(target, first, attempt));
+    this.waitFor(this.#retry(target, first, attempt));
     return first;
   }
 
@@ -103,21 +103,21 @@ export class KeptOutputs {
    * node stops first.
    */
   whenStored(): Promise<boolean> {
-    return this.#isKept ?? Promise.resolve(true);
+    return this.#allStored ?? Promise.resolve(true);
   }
 
-  async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
+  async #retry(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
     const { clock, cancel } = this.#deps;
     const openSteps = this.#openSteps;
     const step = new OpenStep(target, clock.now());
     openSteps?.add(step);
-    let place: RetryPlace | undefined;
+    let place: RetrySlot | undefined;
     try {
       for (let running = first; ; running = attempt()) {
         const [result] = await Promise.allSettled([running]);
         if (result.status === 'fulfilled') return true;
         const error = ClusterError.from(result.reason, 'internal');
-        if (!this.#passes(target, error)) return true;
+        if (!this.#isRetryable(target, error)) return true;
         step.isFull = error.code === 'disk-full';
         if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
         if (cancel.cancelled) return false;
@@ -128,7 +128,7 @@ export class KeptOutputs {
     }
   }
 
-  #passes({ kind, name }: StepTarget, { code }: ClusterError): boolean {
+  #isRetryable({ kind, name }: StepTarget, { code }: ClusterError): boolean {
     // A bridge also gives `not-found` while all its nodes are down.
     if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
     // A bridge times out only after it has queued the message. A stream may not have the record, and deduplicates by

@@ -8,7 +8,7 @@ import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { findPeerError } from '../../io/nodejs/optional-peers.js';
-import { followProducts, watchFit } from './check/product-fit.js';
+import { followProducts, watchCompatibility } from './check/product-fit.js';
 import { CompiledCapacity } from './compiled-capacity.js';
 import { ruleFields } from './options.js';
 import { receiversOf } from './receivers/node-receivers.js';
@@ -57,7 +57,7 @@ export const documentKinds = {
       // applies.
       const limits = { reach: document.tenant === undefined ? undefined : { allowsServer: () => true } };
       const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions, limits)));
-      for (const doubt of rule.findWarnings()) document.warn?.(doubt);
+      for (const warning of rule.findWarnings()) document.warn?.(warning);
     },
   },
   receiver: { fields: receiverResource, check: (document: ResourceDocument) => void documentToSettings(document) },
@@ -70,7 +70,7 @@ export function createKinds(
 ): Record<string, ResourceKind> {
   const rule = createRuleKind(host, host.options.resources, exists, host.environment.readHeap?.().limitBytes);
   return {
-    rule: { ...rule, needs: findNeeds, findLoss: (change) => findRuleLoss(host, change) },
+    rule: { ...rule, needs: findDependencies, findLoss: (change) => findRuleLoss(host, change) },
     receiver: createReceiverKind(host),
   };
 }
@@ -85,15 +85,15 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
       const { name, tenant } = first;
       // A receiver starts even if the mail package is missing, because its messages must be queued and rules may depend
       // on it.
-      let mailFault = await findMailFault([first.texts]);
+      let mailError = await findMailError([first.texts]);
       const receiver = await receiversOf(host).start(name, documentToSettings(first));
       return {
         update: async (document) => {
           receiver.update(documentToSettings(document));
-          mailFault = await findMailFault([document.texts]);
+          mailError = await findMailError([document.texts]);
         },
         // Only tenants see failed deliveries here. The operator gets a health warning instead.
-        trouble: () => mailFault ?? (tenant === undefined ? undefined : receiver.queue.findSendError()),
+        trouble: () => mailError ?? (tenant === undefined ? undefined : receiver.queue.findSendError()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
     },
@@ -116,18 +116,18 @@ async function findRuleLoss(
   if (after === undefined) return toLoss(before, ['its state, and any events and messages that wait']);
   const { clock } = host.parts;
   const language = { ...serveRules(host).language, ...host.options.resources, findModel: undefined };
-  const readMeaning = async (document: ResourceDocument): Promise<string | undefined> => {
+  const readStateShape = async (document: ResourceDocument): Promise<string | undefined> => {
     const compile = () => finishWithPauses(compileDocument(document, clock, language), createYield(clock));
     const { role, plan } = await withYaml(clock, document.source, compile);
     return role && `${role.name} ${plan.shape}`;
   };
-  const meaning = await readMeaning(before);
-  const texts = meaning === undefined || meaning === (await readMeaning(after)) ? [] : ['its state'];
+  const stateShape = await readStateShape(before);
+  const texts = stateShape === undefined || stateShape === (await readStateShape(after)) ? [] : ['its state'];
   const endsQueue = findNotifySteps(before.texts).length > 0 && findNotifySteps(after.texts).length === 0;
   return toLoss(before, endsQueue ? [...texts, 'any messages that wait'] : texts);
 }
 
-function findNeeds({ texts, tenant }: ResourceDocument): readonly string[] {
+function findDependencies({ texts, tenant }: ResourceDocument): readonly string[] {
   const names = findNotifySteps(texts).map((step) => readField(step, 'receiver'));
   return names.filter((name) => typeof name === 'string').map((name) => `receiver/${toClusterName(tenant, name)}`);
 }
@@ -140,7 +140,7 @@ function findNotifySteps(part: unknown): readonly unknown[] {
 }
 
 /** Returns why this node cannot send mail, if any of these receivers or steps sends mail. */
-async function findMailFault(senders: readonly unknown[]): Promise<string | undefined> {
+async function findMailError(senders: readonly unknown[]): Promise<string | undefined> {
   return senders.some((one) => readField(one, 'mail') !== undefined) ? findPeerError('nodemailer', 'mail') : undefined;
 }
 
@@ -182,7 +182,7 @@ export function createRuleKind(
     start: async (first) => {
       // No closure may capture `first`, because that would retain the compiled first version.
       let newest = first;
-      let mailFault = await findMailFault(findNotifySteps(first.texts));
+      let mailError = await findMailError(findNotifySteps(first.texts));
       const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
       const started = await startRunner(
         node,
@@ -194,17 +194,17 @@ export function createRuleKind(
         throw error;
       });
       capacity.onRunning(first, ruleOf(first).heapBytes);
-      const fit = await watchFit(node, first);
-      const trouble = (): string | undefined => mailFault ?? fit.trouble() ?? started.runner.findTenantError();
-      served.errorSources.set(started.runner, () => trouble() ?? started.runner.findTenantHint());
+      const fit = await watchCompatibility(node, first);
+      const findError = (): string | undefined => mailError ?? fit.trouble() ?? started.runner.findTenantError();
+      served.errorSources.set(started.runner, () => findError() ?? started.runner.findTenantHint());
       return {
-        trouble,
+        trouble: findError,
         update: async (document) => {
           newest = document;
           capacity.onRunning(document, ruleOf(document).heapBytes);
           await started.runner.replace(ruleOf(document));
           await fit.update(document);
-          mailFault = await findMailFault(findNotifySteps(document.texts));
+          mailError = await findMailError(findNotifySteps(document.texts));
         },
         note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes hands its state over.
@@ -242,17 +242,18 @@ function* compileDocument(
 ): Sliced<CompiledRule> {
   const { tenant } = document;
   if (tenant === undefined) return yield* compileSource(document, clock, language, limits);
-  const doubts: string[] = [];
+  const warnings: string[] = [];
   const findModel: RuleLanguage['findModel'] = (product) => language.findModel?.(toClusterName(tenant, product));
   const rule = yield* compileSource(
-    { ...document, warn: (doubt) => doubts.push(doubt) },
+    { ...document, warn: (warning) => warnings.push(warning) },
     clock,
     { tenant, findModel },
     limits,
   );
-  if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
+  if (rule.joins.some(({ kind }) => kind === 'map')) warnings.push('with: it has no shared maps');
   // For a tenant, warnings are errors: such a pattern would stall all other tenants.
-  if (doubts.length > 0) throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
+  if (warnings.length > 0)
+    throw new ClusterError('invalid-options', `a tenant cannot use this: ${warnings.join('; ')}`);
   return rule;
 }
 
@@ -263,7 +264,7 @@ function* compileSource(
   limits: DraftLimits,
 ): Sliced<CompiledRule> {
   const { name, source: text, keepsPlaceholders, warn } = document;
-  const readFile = (file: string): string => textOf(document, file);
+  const readFile = (file: string): string => readTextFile(document, file);
   const source = {
     file: `rule/${name}`,
     text,
@@ -289,11 +290,11 @@ function checkTables(document: ResourceDocument, rule: CompiledRule): CompiledRu
 }
 
 function tableOf(document: ResourceDocument, name: string, keyName?: string): RuleTable {
-  const rows = readTable(textOf(document, name, 'with: '), keyName);
+  const rows = readTable(readTextFile(document, name, 'with: '), keyName);
   return { rows: () => rows, close: () => undefined };
 }
 
-function textOf({ files }: ResourceDocument, name: string, where = ''): string {
+function readTextFile({ files }: ResourceDocument, name: string, where = ''): string {
   const file = files.get(name);
   if (file === undefined) {
     throw new ClusterError('invalid-options', `${where}write "table: !file ${name}", so that every node gets the file`);

@@ -52,7 +52,9 @@ export async function startRules(
   readFields(optionFields, options, { of: 'startRules' });
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
-    compileFiles(files, node, options, (doubt) => parts.logger.warn('a rule file has a doubtful text', { doubt })),
+    compileFiles(files, node, options, (warning) =>
+      parts.logger.warn('a rule file has a doubtful text', { doubt: warning }),
+    ),
     import('./cluster/node-runners.js'),
   ]);
   // The node may have stopped while the files were read, or while the rules started.
@@ -76,43 +78,43 @@ export async function checkRules(
   node: Pick<HostNode, 'parts'>,
   files: readonly string[],
   extensions: RuleExtensions = {},
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
 ): Promise<void> {
   const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
-  for (const rule of rules) for (const doubt of rule.findWarnings()) warn?.(`${rule.file}: ${doubt}`);
+  for (const rule of rules) for (const warning of rule.findWarnings()) warn?.(`${rule.file}: ${warning}`);
 }
 
 async function compileFiles(
   files: readonly string[],
   node: Pick<HostNode, 'parts'>,
   extensions: RuleExtensions,
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
 ): Promise<readonly CompiledRule[]> {
   readFields(filesField, files, { of: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
-  const [{ compileRules }, { faultsToError }, { findYamlWarnings }] = await Promise.all([
+  const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }] = await Promise.all([
     import('./rule-compiler.js'),
     import('./rule-fault.js'),
     import('../../config/doubtful-texts.js'),
   ]);
   const sources: RuleSource[] = [];
-  const faults: RuleFault[] = [];
+  const errors: RuleFault[] = [];
   for (const file of files) {
     const read = decodeTextFile(await readBytes(file));
     const tools = {
       readFile: (name: string) => readBeside(file, name),
-      warn: (doubt: string) => warn?.(`${file}: ${doubt}`),
+      warn: (warning: string) => warn?.(`${file}: ${warning}`),
     };
     if (read.kind === 'text') sources.push({ file, text: read.text, ...tools });
-    else faults.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
+    else errors.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
   }
   const compiled = compileRules(sources, node.parts.clock, {
     ...extensions,
     findModel: (product) => productsOf(node).find(product)?.model,
   });
-  if (compiled.kind === 'faulty') faults.push(...compiled.faults);
-  if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
-  if (warn !== undefined) for (const doubt of sources.flatMap(findYamlWarnings)) warn(doubt);
+  if (compiled.kind === 'faulty') errors.push(...compiled.faults);
+  if (compiled.kind === 'faulty' || errors.length > 0) throw combineRuleFileErrors(errors);
+  if (warn !== undefined) for (const warning of sources.flatMap(findYamlWarnings)) warn(warning);
   return compiled.rules;
 }
 

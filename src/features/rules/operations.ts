@@ -21,7 +21,7 @@ import type { Startup } from '../../host/startup.js';
 import type { ResourceDifference, ResourceSource } from '../../state/resources/api.js';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
-import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
+import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-answers.js';
 import { rulesService as rules } from './cluster/service-name.js';
 import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
@@ -37,14 +37,14 @@ import { pastOperations } from './trial/past-operations.js';
  * The input of a method. A method covers the whole cluster, or with `here` only the node that responds. An unknown rule
  * gives `not-found`.
  */
-type Ask<Fields> = Readonly<Fields> & { readonly here?: boolean };
+type ClusterInput<Fields> = Readonly<Fields> & { readonly here?: boolean };
 type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 
-const list = defineWire(rules, 'list', call<Ask<{ after?: string; limit?: number }>, RulePage>(idempotent));
-const info = defineWire(rules, 'info', call<Ask<{ name: string; key?: string }>, RuleInfo>(idempotent));
-const pause = defineWire(rules, 'pause', call<Ask<{ name: string; paused: boolean }>, Paused>(idempotent));
+const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
+const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
+const pause = defineWire(rules, 'pause', call<ClusterInput<{ name: string; paused: boolean }>, Paused>(idempotent));
 /** At most 200 entries a second from each node. A node of an earlier release ignores `summary`, so its entries have no `count`. */
-const tap = defineWire(rules, 'tap', stream<Ask<{ name: string; summary?: boolean }>, RuleActivity>());
+const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
 const alarms = {
   name: 'scalebus.alarms',
@@ -59,7 +59,7 @@ const view = { right: ['view', 'rules'] } as const;
 const manage = { right: ['manage', 'rules'] } as const;
 const rule = required('the rule');
 const text = required('YAML with one or more rules');
-const trial = { ...manage, input: fields({ text }), audit: false } as const;
+const dryRun = { ...manage, input: fields({ text }), audit: false } as const;
 const note = flag('--note <TEXT>', 'a note that is published with the change');
 const changeAlarm = {
   input: fields({
@@ -182,31 +182,31 @@ export const operations = [
     },
   }),
   defineOperation({
-    ...trial,
+    ...dryRun,
     summary: 'validate rule YAML, and return its errors or its flow',
     wire: defineWire(rules, 'check', call<{ readonly text: string }, RuleCheck>(idempotent)),
     http: 'POST /api/rules/check',
     commands: ['rule try'],
   }),
   defineOperation({
-    ...trial,
+    ...dryRun,
     summary: 'run rules on given events, and send nothing',
     input: fields({
       text,
-      events: required('a list of { topic, value, atMs }', unchecked<TrialRequest['events']>()),
+      events: required('a list of { topic, value, atMs }', unchecked<DryRunRequest['events']>()),
       waitMs: optional('time that passes after the last event, such as 10m', duration({ min: 0 })),
       answers: optional('the results of named steps', unchecked<Readonly<Record<string, unknown>>>()),
       devices: optional(
         'labels, settings, wanted and latest, by product/id',
-        unchecked<NonNullable<TrialRequest['devices']>>(),
+        unchecked<NonNullable<DryRunRequest['devices']>>(),
       ),
     }),
-    wire: defineWire(rules, 'try', call<TrialRequest, TrialResult>(idempotent)),
+    wire: defineWire(rules, 'try', call<DryRunRequest, TrialResult>(idempotent)),
     http: 'POST /api/rules/try',
     commands: ['rule try'],
   }),
   defineOperation({
-    ...trial,
+    ...dryRun,
     summary: 'show what rule YAML would change',
     http: 'POST /api/rules/diff',
     tenants: 'by-view',
@@ -318,11 +318,11 @@ function toNoAlarms({
   return { alarms: [], total: 0, partial: isStarting || (cluster?.partition.lostCount ?? 0) > 0 };
 }
 
-function showAllowed<Answer>(answer: Answer, { caller }: OperationRequest): Answer {
-  return caller.allows('manage', 'rules') ? answer : JSON.parse(toJson(answer), hideDetails);
+function showAllowed<Result>(result: Result, { caller }: OperationRequest): Result {
+  return caller.allows('manage', 'rules') ? result : JSON.parse(toJson(result), hideDetails);
 }
 
-const openKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyMs', 'window', 'alarm', 'to']);
+const visibleKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyMs', 'window', 'alarm', 'to']);
 
 /**
  * A `JSON.parse` reviver that hides details from callers without `manage`. The source of a rule and its actions may
@@ -330,7 +330,7 @@ const openKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyM
  */
 function hideDetails(this: unknown, field: string, value: unknown): unknown {
   if (field === 'event' || field === 'state') return undefined;
-  return field === 'text' && !openKinds.has(readField(this, 'kind')) ? '' : value;
+  return field === 'text' && !visibleKinds.has(readField(this, 'kind')) ? '' : value;
 }
 
 /**

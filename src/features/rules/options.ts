@@ -286,13 +286,13 @@ export const escalationFields = fields(
 );
 
 /** Describes the expected value of `window` in error messages. */
-export const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
+export const windowExpected = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
 
 /** The long form of `window`. */
 export const windowFields = fields(
   {
     /** The length of a window that is aligned to the clock. */
-    size: time(windowWhat),
+    size: time(windowExpected),
     /** The interval between the ends of consecutive windows. @defaultValue `size` */
     every: time('the time between the ends of two windows, such as 5m'),
     /** The time zone whose day boundaries the windows are aligned to. @defaultValue the rule's `timeZone` */
@@ -304,25 +304,25 @@ export const windowFields = fields(
     /** A window ends this long after its first event. */
     max: time('the longest time of a window, such as 10m'),
   },
-  { expected: windowWhat },
+  { expected: windowExpected },
 );
 
 /** Describes the expected value of an entry of `aggregate` in error messages. */
-export const aggregateWhat = `count, or one of ${aggregateKinds.join(', ')} with an expression, such as { avg: value.properties.temperature }`;
+export const aggregateExpected = `count, or one of ${aggregateKinds.join(', ')} with an expression, such as { avg: value.properties.temperature }`;
 
 /** An aggregate with its expression. */
 export const aggregateFields = fields(
-  Object.fromEntries(aggregateKinds.map((kind) => [kind, expression(aggregateWhat)])),
-  { expected: aggregateWhat },
+  Object.fromEntries(aggregateKinds.map((kind) => [kind, expression(aggregateExpected)])),
+  { expected: aggregateExpected },
 );
 
 /** Describes the expected value of an entry of `total.properties` in error messages. */
-export const totalWhat = `one of ${totalKinds.join(', ')} with the path of a property, such as { sum: watts }`;
+export const totalExpected = `one of ${totalKinds.join(', ')} with the path of a property, such as { sum: watts }`;
 
 /** One result of a total. */
 export const totalResultFields = fields(
-  Object.fromEntries(totalKinds.map((kind) => [kind, text({ expected: totalWhat })])),
-  { expected: totalWhat },
+  Object.fromEntries(totalKinds.map((kind) => [kind, text({ expected: totalExpected })])),
+  { expected: totalExpected },
 );
 
 /** The field `total`. */
@@ -390,7 +390,7 @@ export const alarmFields = fields(
 );
 
 /** Describes the expected value of an entry of `with` in error messages. */
-export const joinWhat =
+export const joinExpected =
   "{ table: limits.csv, key: product }, { map: limits, key: product } or { latest: '/weather/{city}' }";
 
 /** One entry of `with`. */
@@ -405,7 +405,7 @@ export const joinFields = fields(
     /** For `table` and `map`: an expression that returns the key to look up. */
     key: expression('an expression that gives the key to look up, such as device'),
   },
-  { expected: joinWhat },
+  { expected: joinExpected },
 );
 
 /** A rule in a file or a resource. */

@@ -20,7 +20,7 @@ export function createCaptureReader([pattern, ...others]: readonly TopicPattern[
   }
   return (event) => {
     const { topic } = event;
-    if (unusual.test(topic)) return unescapeCaptures(event);
+    if (needsSlowPath.test(topic)) return unescapeCaptures(event);
     const captures: Record<string, string> = {};
     let end = 0;
     for (const wildcard of wildcards) {
@@ -33,7 +33,7 @@ export function createCaptureReader([pattern, ...others]: readonly TopicPattern[
 }
 
 /** Matches topics that need the slow path: those with an escape sequence, and the pattern of a broadcast. */
-const unusual = /[%*{,]/;
+const needsSlowPath = /[%*{,]/;
 
 function unescapeCaptures({ topic, captures }: BusEvent): Record<string, string> {
   if (!topic.includes('%')) return { ...captures };

@@ -57,10 +57,10 @@ export function* compileRulesInSlices(
   const files = sources.map((source) => new RuleFile(source, scope));
   const rules: CompiledRule[] = [];
   for (const file of files) for (const rule of yield* file.read()) rules.push(rule);
-  const faults = files.flatMap((file) =>
+  const errors = files.flatMap((file) =>
     file.errors.toSorted((left, right) => left.line - right.line || left.column - right.column),
   );
-  return faults.length > 0 ? { kind: 'faulty', faults } : { kind: 'rules', rules };
+  return errors.length > 0 ? { kind: 'faulty', faults: errors } : { kind: 'rules', rules };
 }
 
 function addSteps(own: RuleSteps): RuleSteps {

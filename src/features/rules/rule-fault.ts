@@ -17,19 +17,19 @@ export interface RuleFault {
  * Formats an error as one line, such as `cool.yaml:4:8: expected a condition, found a number`. Editors turn the
  * position into a link.
  */
-export function faultToText(fault: RuleFault): string {
-  return `${fault.file}:${fault.line}:${fault.column}: expected ${fault.expected}, found ${fault.found}`;
+export function formatRuleFileError(error: RuleFault): string {
+  return `${error.file}:${error.line}:${error.column}: expected ${error.expected}, found ${error.found}`;
 }
 
 /** Combines the errors into one `invalid-options` error, which has them as its `details`. */
-export function faultsToError(faults: readonly RuleFault[]): ClusterError {
-  const lines = faults
-    .map((fault, index) => {
-      const { example } = fault;
+export function combineRuleFileErrors(errors: readonly RuleFault[]): ClusterError {
+  const lines = errors
+    .map((error, index) => {
+      const { example } = error;
       // Consecutive errors with the same example show it only once.
-      const isShown = example !== undefined && example !== faults[index + 1]?.example;
-      return isShown ? `${faultToText(fault)}\n  example: ${example}` : faultToText(fault);
+      const isShown = example !== undefined && example !== errors[index + 1]?.example;
+      return isShown ? `${formatRuleFileError(error)}\n  example: ${example}` : formatRuleFileError(error);
     })
     .join('\n');
-  return new ClusterError('invalid-options', `rules were refused:\n${lines}`, { details: faults });
+  return new ClusterError('invalid-options', `rules were refused:\n${lines}`, { details: errors });
 }

@@ -7,7 +7,7 @@ import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
 import { FileField, type SecretSource } from './fields/file-field.js';
-import { findChild, placeOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
+import { findChild, positionOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
 import type { RuleFault } from './rule-fault.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
 
@@ -56,8 +56,8 @@ export class RuleFile {
     }
     const all = [...parseYaml(text)];
     const broken = all.find(({ tree }) => tree.errors.length > 0);
-    const habit = broken && findCommonYamlMistake(broken.text);
-    if (habit !== undefined) this.#report(habit.place, habit.expected, habit.found);
+    const commonMistake = broken && findCommonYamlMistake(broken.text);
+    if (commonMistake !== undefined) this.#report(commonMistake.place, commonMistake.expected, commonMistake.found);
     const documents = all.filter((document) => !this.#isSkipped(document));
     if (documents.length === 0) this.#report(beginning, 'a rule', all.length === 0 ? 'an empty file' : 'none');
     // A placeholder: each rule gets its own compiler as soon as its patterns are known.
@@ -65,7 +65,7 @@ export class RuleFile {
     const rules: CompiledRule[] = [];
     for (const document of documents) {
       this.#document = document;
-      if (habit === undefined) this.#reportYaml(document);
+      if (commonMistake === undefined) this.#reportYaml(document);
       const { contents, errors } = document.tree;
       if (contents === null || errors.length > 0 || this.#hasTags(document)) continue;
       yield;
@@ -106,7 +106,7 @@ export class RuleFile {
     );
     for (const node of tagged) {
       const expected = 'single quotes around a value that begins with !';
-      this.#report(placeOfTag(document, node), expected, `the YAML tag ${node.tag}`);
+      this.#report(positionOfTag(document, node), expected, `the YAML tag ${node.tag}`);
     }
     return tagged.length > 0;
   }

@@ -17,7 +17,7 @@ import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
 import type { RuleCounters, RuleMessage } from './api.js';
 import { findTopicDevice } from './facts/fact-names.js';
 import { FailingTopics } from './machine/failing-topics.js';
-import { FailureRun } from './machine/failure-run.js';
+import { FailureStreak } from './machine/failure-run.js';
 import { createRuleCounters } from './rule-counters.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
 import type { TenantQuota } from './quota/tenant-quota.js';
@@ -40,8 +40,8 @@ interface MonitorDeps {
 }
 
 interface Failures {
-  readonly events: FailureRun;
-  readonly actions: FailureRun;
+  readonly events: FailureStreak;
+  readonly actions: FailureStreak;
   readonly topics: FailingTopics;
   readonly causes: WarningLimit;
   readonly devices: WarningLimit;
@@ -52,8 +52,8 @@ const queuedErrors = new WeakSet<Error>();
 
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
-const ofSomeText = 'events of some devices';
-const backlogText =
+const someDevicesLabel = 'events of some devices';
+const lateReadingsMessage =
   'skipped readings that came too late, so alarms or results may be missing: let the device send its backlog oldest first and before its live readings; scalebus rule try --from shows what was missed';
 /** Maximum number of devices that a warning names. */
 const namedMax = 5;
@@ -69,18 +69,18 @@ const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
  * limit rejects is not remembered, so it can pass later.
  */
 class WarningLimit {
-  readonly #toldMs: BoundedMap<number, number>;
+  readonly #lastAllowedMs: BoundedMap<number, number>;
   readonly #rate: WindowLimit;
 
   constructor(perMinute: number) {
-    this.#toldMs = new BoundedMap(10 * perMinute);
+    this.#lastAllowedMs = new BoundedMap(10 * perMinute);
     this.#rate = new WindowLimit(perMinute, 60_000);
   }
 
   take(text: string, nowMs: MonotonicMs): boolean {
     const hash = hashText(text);
-    if (nowMs - (this.#toldMs.get(hash) ?? -Infinity) < warnEveryMs || !this.#rate.take(nowMs)) return false;
-    this.#toldMs.set(hash, nowMs);
+    if (nowMs - (this.#lastAllowedMs.get(hash) ?? -Infinity) < warnEveryMs || !this.#rate.take(nowMs)) return false;
+    this.#lastAllowedMs.set(hash, nowMs);
     return true;
   }
 }
@@ -107,7 +107,7 @@ export class RuleMonitor {
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   /** Limits the warnings about late readings. */
-  #backlogs: WarningLimit | undefined;
+  #lateWarningLimit: WarningLimit | undefined;
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
@@ -115,15 +115,15 @@ export class RuleMonitor {
   /** Number of events that were dropped for lack of capacity. */
   #refusedCount = 0;
   /** Number of events that had no result because a field was missing. */
-  #unjudgedCount = 0;
+  #noResultCount = 0;
   /** True once the current version has logged the warning about `ifMissing`. */
-  #hasNamedIfMissing = false;
+  #hasWarnedIfMissing = false;
   /** Number of outputs. Unlike `counters.out`, it is not decremented when an action fails. */
   #outputCount = 0;
   /** The failure statistics of the current version, created at its first failure. */
   #failures: Failures | undefined;
   /** True once the current version has evaluated an event successfully. */
-  #hasJudged = false;
+  #hasEvaluated = false;
   #isStopped = false;
   #hasLoggedStack = false;
   #longWorkLog: LimitedLog | undefined;
@@ -145,7 +145,7 @@ export class RuleMonitor {
       this.#outputCount += 1;
     } else if (outcome === 'held') counters.held += 1;
     else counters[outcome] += 1;
-    if (this.watchers.size > 0) this.#tell({ outcome, message });
+    if (this.watchers.size > 0) this.#notifyWatchers({ outcome, message });
   }
 
   /**
@@ -226,7 +226,7 @@ export class RuleMonitor {
 
   /** Records that an alarm has evaluated an event, or a window has accepted one. */
   worked({ topic }: RuleMessage): void {
-    this.#hasJudged = true;
+    this.#hasEvaluated = true;
     this.#failures?.topics.succeeded(topic);
   }
 
@@ -236,7 +236,7 @@ export class RuleMonitor {
    */
   findTenantError(): string | undefined {
     const failing =
-      findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== ofSomeText);
+      findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== someDevicesLabel);
     return failing.length === 0 ? undefined : `${failing.join(' and ')} keep failing; see its last error`;
   }
 
@@ -245,14 +245,14 @@ export class RuleMonitor {
    * not an error of the resource.
    */
   findTenantHint(): string | undefined {
-    if (findTenant(this.#rule) === undefined || !this.#findFailing().includes(ofSomeText)) return undefined;
+    if (findTenant(this.#rule) === undefined || !this.#findFailing().includes(someDevicesLabel)) return undefined;
     return `it cannot judge the last events of ${this.#nameFailing(toOwnName)}, so their alarms may be wrong; see its last error`;
   }
 
   fired(message: RuleMessage): void {
     this.counters.fired += 1;
     this.#outputCount += 1;
-    if (this.watchers.size > 0) this.#tell({ outcome: 'fired', message });
+    if (this.watchers.size > 0) this.#notifyWatchers({ outcome: 'fired', message });
   }
 
   /**
@@ -289,7 +289,7 @@ export class RuleMonitor {
 
   /** Counts an event for which a missing field leaves the rule without a result, regardless of `ifMissing`. */
   unjudged(): void {
-    this.#unjudgedCount += 1;
+    this.#noResultCount += 1;
   }
 
   /**
@@ -298,7 +298,7 @@ export class RuleMonitor {
    */
   get lacksFields(): boolean {
     const { in: taken, matched, out } = this.counters;
-    return taken > 0 && out === 0 && this.#unjudgedCount >= Math.max(taken, matched);
+    return taken > 0 && out === 0 && this.#noResultCount >= Math.max(taken, matched);
   }
 
   /**
@@ -306,8 +306,8 @@ export class RuleMonitor {
    * events are partial reports.
    */
   ignored({ topic }: RuleMessage): void {
-    if (this.#hasNamedIfMissing) return;
-    this.#hasNamedIfMissing = true;
+    if (this.#hasWarnedIfMissing) return;
+    this.#hasWarnedIfMissing = true;
     this.#deps.logger.warn(
       'an alarm ignores events in which a field is null or missing; give it ifMissing: evaluate if they must raise or clear it, or ifMissing: unknown to end this warning',
       { rule: this.#rule, topic },
@@ -326,8 +326,8 @@ export class RuleMonitor {
     this.missingField = undefined;
     this.#failures?.removeCheck?.();
     this.#failures = undefined;
-    this.#hasJudged = false;
-    this.#hasNamedIfMissing = false;
+    this.#hasEvaluated = false;
+    this.#hasWarnedIfMissing = false;
   }
 
   /** Clears the health warnings about failures. Work that is still running raises no new ones. */
@@ -368,9 +368,9 @@ export class RuleMonitor {
     const { clock, logger } = this.#deps;
     const timeMs = readField(value, 'timeMs');
     if (typeof timeMs !== 'number' || timeMs > clock.wallMs() - skewMsMax) return;
-    if (!(this.#backlogs ??= new WarningLimit(3)).take(topic, clock.now())) return;
-    logger.warn(`a rule ${backlogText}`, { rule: this.#rule, topic });
-    this.#logAtDevice(topic, backlogText);
+    if (!(this.#lateWarningLimit ??= new WarningLimit(3)).take(topic, clock.now())) return;
+    logger.warn(`a rule ${lateReadingsMessage}`, { rule: this.#rule, topic });
+    this.#logAtDevice(topic, lateReadingsMessage);
   }
 
   /** Records that a key was evicted to make space for another one. */
@@ -440,9 +440,10 @@ export class RuleMonitor {
       this.#deps.logger.error('a rule failed', { rule: this.#rule, error, ...stack });
     }
     if (message !== undefined) this.#logAtDevice(message.topic, `failed: ${withoutCode(error)}`);
-    const event = message === undefined ? {} : { event: { topic: message.topic, value: this.#toKept(message.value) } };
+    const event =
+      message === undefined ? {} : { event: { topic: message.topic, value: this.#toRetained(message.value) } };
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: error, ...event };
-    if (message !== undefined) this.#tell({ outcome: 'failed', message, error });
+    if (message !== undefined) this.#notifyWatchers({ outcome: 'failed', message, error });
   }
 
   /**
@@ -464,14 +465,14 @@ export class RuleMonitor {
   #openFailures(): Failures {
     if (this.#failures !== undefined) return this.#failures;
     const isShown = !this.#isStopped && findTenant(this.#rule) === undefined;
-    const concerns = isShown ? this.#deps.host?.concerns : undefined;
+    const health = isShown ? this.#deps.host?.concerns : undefined;
     this.#failures = {
-      events: new FailureRun(),
-      actions: new FailureRun(),
+      events: new FailureStreak(),
+      actions: new FailureStreak(),
       topics: new FailingTopics(this.#quota === undefined ? 10_000 : 100),
       causes: new WarningLimit(3),
       devices: new WarningLimit(this.#quota === undefined ? 100 : 10),
-      removeCheck: concerns?.addCheck(() => this.#findConcerns(), 'rule'),
+      removeCheck: health?.addCheck(() => this.#findWarnings(), 'rule'),
     };
     return this.#failures;
   }
@@ -480,7 +481,7 @@ export class RuleMonitor {
     if (this.#failures === undefined) return [];
     const [{ events, actions, topics }, nowMs] = [this.#failures, this.#deps.clock.now()];
     const { length } = topics.list(nowMs);
-    const ofSome = length === 0 ? [] : [length > namedMax && !this.#hasJudged ? 'events' : ofSomeText];
+    const ofSome = length === 0 ? [] : [length > namedMax && !this.#hasEvaluated ? 'events' : someDevicesLabel];
     return [
       ...(events.isFailing(this.counters.in, nowMs) ? ['events'] : ofSome),
       ...(actions.isFailing(this.#outputCount, nowMs) ? ['actions'] : []),
@@ -491,10 +492,10 @@ export class RuleMonitor {
    * Builds the health warnings. They omit the error message, which can quote an event that a viewer of the status has
    * no permission to read.
    */
-  #findConcerns(): readonly Concern[] {
+  #findWarnings(): readonly Concern[] {
     const remedy = `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or what it names.`;
     return this.#findFailing().map((what) => {
-      if (what === ofSomeText) {
+      if (what === someDevicesLabel) {
         const message = `The rule cannot judge the last events of ${this.#nameFailing()}, so their alarms may be wrong.`;
         return { kind: 'at-risk', subject: `alarms of rule ${this.#rule}`, message, remedy };
       }
@@ -510,12 +511,12 @@ export class RuleMonitor {
     return names.slice(0, namedMax).join(', ') + more;
   }
 
-  #toKept(value: unknown): unknown {
+  #toRetained(value: unknown): unknown {
     const fits = this.#quota === undefined || toHeapBytes(value) <= tenantFailure.valueBytesMax;
     return fits ? value : '(too large to keep)';
   }
 
-  #tell(trace: RuleTrace): void {
+  #notifyWatchers(trace: RuleTrace): void {
     this.watchers.tellEach(trace, (error) =>
       this.#deps.logger.warn('a watcher of a rule failed', { rule: this.#rule, error }),
     );

@@ -2,10 +2,10 @@ import { must } from '../../base/assert.js';
 import type { CancelToken } from '../../base/cancel.js';
 import type { LiveList } from '../../base/collections/live-list.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
-import type { JudgeEvent } from './event-judge.js';
-import type { RuleFacts } from './facts/rule-facts.js';
+import type { EventEvaluator } from './event-judge.js';
+import type { RuleAttributes } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
-import type { KeptOutputs, OpenStep } from './kept-outputs.js';
+import type { OutputTracker, OpenStep } from './kept-outputs.js';
 import type { OpenEvents } from './quota/open-events.js';
 import type { TenantQuota } from './quota/tenant-quota.js';
 import { tenantRequestsOf } from './quota/tenant-requests.js';
@@ -54,13 +54,13 @@ export type Replication =
   | {
       readonly kind: 'replicated';
       readonly sink: RuleSink;
-      readonly createOutputs: (openSteps?: LiveList<OpenStep>) => KeptOutputs;
+      readonly createOutputs: (openSteps?: LiveList<OpenStep>) => OutputTracker;
     };
 
 /** The parts that are replaced together when the source of the rule changes. */
 export interface RuleVersion {
   readonly rule: CompiledRule;
-  readonly judge: JudgeEvent;
+  readonly judge: EventEvaluator;
   /** Runs the actions for an event of a stateless rule, or for an output of a stateful one. */
   readonly runActions: RunActions;
   /** `undefined` for a stateless rule without `with`. */
@@ -82,7 +82,7 @@ export interface RuleParts {
   /** Returns the current version. */
   readonly version: () => RuleVersion;
   /** Returns the provider of device attributes, or `undefined` until a version reads them. */
-  readonly attributes: () => RuleFacts | undefined;
+  readonly attributes: () => RuleAttributes | undefined;
 }
 
 /** Returns the host, which state, joins and device attributes require. Throws if there is none. */

@@ -8,8 +8,8 @@ import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, Rule
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
 import type { FindModel } from './check/model-check.js';
-import { findRuleDoubts } from './check/rule-doubts.js';
-import { findTotalDoubts } from './totals/total-doubts.js';
+import { findRuleWarnings } from './check/rule-doubts.js';
+import { findTotalWarnings } from './totals/total-doubts.js';
 import { type CreateNode, type FlowPlan, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
@@ -25,11 +25,11 @@ import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FileField } from './fields/file-field.js';
-import { LaterExpressions } from './fields/later-expressions.js';
+import { DeferredExpressions } from './fields/later-expressions.js';
 import { readTotal } from './fields/read-total.js';
 import type { TotalPlan } from './machine/rule-plan.js';
 import { RuleWeight } from './fields/rule-weight.js';
-import { type FactsPlan, FactsReader } from './facts/read-facts.js';
+import { type AttributesPlan, AttributesReader } from './facts/read-facts.js';
 import { ruleFields } from './options.js';
 import { tenantSegmentsMax } from '../../base/limits.js';
 import { toClusterName } from '../../base/tenant-names.js';
@@ -43,7 +43,7 @@ export interface CompiledRule extends RuleMemory {
   readonly total: TotalPlan | undefined;
   readonly placement: RulePlacement;
   readonly capturesOf: CaptureReader;
-  readonly attributes: FactsPlan;
+  readonly attributes: AttributesPlan;
   /** Computes the key of the events that the rule publishes. */
   readonly key: RuleValue<string> | undefined;
   /** The filters that are not part of `plan`: `everyMs` without `each`, and the program's custom filters. */
@@ -82,7 +82,7 @@ export interface RuleReaderDeps {
   readonly functions: RuleFunctions;
   /** The file of each rule read so far, by rule name. It detects duplicate names. */
   readonly names: Map<string, string>;
-  readonly warn?: ((doubt: string) => void) | undefined;
+  readonly warn?: ((warning: string) => void) | undefined;
   /** The tenant that owns the rules. Their names are translated to cluster names. */
   readonly tenant?: string | undefined;
   readonly expressionStepsMax?: number | undefined;
@@ -141,10 +141,10 @@ export class RuleReader {
     const given = rule.open(ruleFields, known);
     if (!rule.isMap) return undefined;
     const name = this.#readName(given.required('name'));
-    const later = new LaterExpressions();
+    const deferred = new DeferredExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
-    const offered = new FactsReader();
-    const source = this.#readSource(rule, given, weight, { later, offered });
+    const attributesReader = new AttributesReader();
+    const source = this.#readSource(rule, given, weight, { later: deferred, offered: attributesReader });
     if (source === undefined) return undefined;
     const { from, total, patterns } = source;
     const scope = { expressions: source.expressions, patterns: source.written, weight };
@@ -152,7 +152,7 @@ export class RuleReader {
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
     );
-    const reader = new PlanReader(planned, scope.expressions, later);
+    const reader = new PlanReader(planned, scope.expressions, deferred);
     const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
     const [find, field] = [planned.optional, fields.optional];
     const hasEach = (find('each') ?? total) !== undefined;
@@ -165,8 +165,8 @@ export class RuleReader {
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget, meter } = scope.expressions;
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
-    if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
-    yield* later.finish();
+    if (!weight.add(baseBytes + bytesPerCharacter * sourceOf(rule).length + deferred.heapBytes)) return undefined;
+    yield* deferred.finish();
     const hasProgramFilter = usesProgramFilter(unplanned, field);
     const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter), flow.escalateMs);
     const read = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasKeys(memory) };
@@ -177,21 +177,21 @@ export class RuleReader {
       from,
       total,
       placement: fields.get('placement'),
-      key: key ?? usualKeyOf(hasEach),
+      key: key ?? defaultKeyOf(hasEach),
       filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
       meter,
       mayWait: outlastsOutputs(flow) || hasProgramFilter,
       capturesOf: createCaptureReader(patterns),
-      attributes: offered.finish(patterns, flow.names, this.#deps.report),
+      attributes: attributesReader.finish(patterns, flow.names, this.#deps.report),
       buildActions: (context, fail, scheduler) =>
         buildFlow(scheduler && meter ? sliceFlow(running, scheduler, meter) : running, context, fail),
       heapBytes: weight.bytes,
-      text: textOf(rule),
+      text: sourceOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
       findWarnings: () => [
-        ...findRuleDoubts({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
-        ...findTotalDoubts(name, total),
+        ...findRuleWarnings({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
+        ...findTotalWarnings(name, total),
       ],
     };
   }
@@ -305,7 +305,7 @@ function hasKeys({ each, role }: RuleMemory): boolean {
   return each !== undefined && role !== undefined;
 }
 
-function usualKeyOf(hasEach: boolean): RuleValue<string> | undefined {
+function defaultKeyOf(hasEach: boolean): RuleValue<string> | undefined {
   return hasEach ? stateKeyOf : undefined;
 }
 
@@ -319,7 +319,7 @@ function readFrom(field: FileField): SourceText[] {
 }
 
 /** Returns the YAML source of a rule's document, including its comments. */
-function textOf({ node, scope }: FileField): string {
+function sourceOf({ node, scope }: FileField): string {
   const [start = 0, , end = 0] = node?.range ?? [];
   const { text } = scope.document;
   return text.slice(text.lastIndexOf('\n---', start) + 1, findCommentsEnd(text, end)).replace(/^---\s*?\n/, '');

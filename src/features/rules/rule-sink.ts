@@ -68,15 +68,16 @@ export class RuleSink {
     // replicas.
     if (from.length === 0 && roles.length === 0) return this.stop('ended');
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
-    const take = (kept: SinkEvent, isOwn?: boolean): Promise<void> | undefined => {
+    const take = (delivered: SinkEvent, isOwn?: boolean): Promise<void> | undefined => {
       // The topic does not match if the sender does not know this version yet.
-      if (filter?.accepts(kept.topic) !== true) return undefined;
-      const { headers, source } = kept;
-      const shared = new SharedEvent(kept.topic, kept.value, { headers, source, expiresAt: undefined });
-      const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
-      if (kept.timeMs !== undefined) return this.#takeAt(event, kept.id, kept.timeMs, role !== undefined);
-      if (role === undefined) return this.#takeOnce(event, kept.id);
-      return this.#take(event, kept.id, isOwn) ?? undefined;
+      if (filter?.accepts(delivered.topic) !== true) return undefined;
+      const { headers, source } = delivered;
+      const shared = new SharedEvent(delivered.topic, delivered.value, { headers, source, expiresAt: undefined });
+      const event = filter.hasCaptures ? new OwnEvent(shared, delivered.value, filter.patterns) : shared;
+      if (delivered.timeMs !== undefined)
+        return this.#takeAt(event, delivered.id, delivered.timeMs, role !== undefined);
+      if (role === undefined) return this.#takeOnce(event, delivered.id);
+      return this.#take(event, delivered.id, isOwn) ?? undefined;
     };
     // A stateful rule forwards the event to the owner of its key anyway, so sending it to another member first would
     // only add a hop.

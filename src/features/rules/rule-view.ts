@@ -30,7 +30,7 @@ export interface RuleFlow {
 }
 
 /** An event for a dry run. Without `topic`, it only advances the time. */
-export interface TrialEvent {
+export interface DryRunEvent {
   /**
    * Milliseconds since 1970.
    * @defaultValue the time of the previous event
@@ -44,7 +44,7 @@ export interface TrialEvent {
 }
 
 /** The attributes of one device in a dry run. Its reports update `latest`. */
-export interface TrialDevice {
+export interface DryRunDevice {
   readonly labels?: Readonly<Record<string, string>>;
   readonly settings?: Readonly<Record<string, unknown>>;
   readonly wanted?: Readonly<Record<string, unknown>>;

@@ -5,10 +5,10 @@ import { ClusterError } from '../../base/errors.js';
 import { findOrder } from '../devices/api/machine/report-order.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { FoundLag } from '../../host/lags.js';
-import { createJudge, type Verdict } from './event-judge.js';
-import { RuleFacts } from './facts/rule-facts.js';
+import { createEventEvaluator, type Verdict } from './event-judge.js';
+import { RuleAttributes } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
-import { KeptOutputs } from './kept-outputs.js';
+import { OutputTracker } from './kept-outputs.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { messageToHeapBytes } from './quota/heap-bytes.js';
 import { OpenEvents } from './quota/open-events.js';
@@ -29,7 +29,7 @@ import { groupOf, RuleSink, type TakeEvent } from './rule-sink.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { EventGate } from './scheduling/event-gate.js';
 import { TenantQueue } from './scheduling/tenant-queue.js';
-import { answerAlarmRequests } from './state/answer-alarm-requests.js';
+import { serveAlarmRequests } from './state/answer-alarm-requests.js';
 import { AlarmEnds } from './state/end-alarms.js';
 import { followRemovals, forgetRemoved } from './state/follow-removals.js';
 import type { KeyedRule } from './state/keyed-rule.js';
@@ -72,21 +72,21 @@ type PausedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | un
  * ## The stages of an event, and where it can wait
  *
  * - Stage 0, the bus: in the subscription, while `concurrencyMax` calls are in progress (plain events only).
- * - Stage 1, `#receive`: in `FactsQueue`, while its device is read from the directory, if the rule uses attributes such
+ * - Stage 1, `#receive`: in `AttributesQueue`, while its device is read from the directory, if the rule uses attributes such
  *   as labels.
  * - Stage 2, `#schedule`: for a tenant in `TenantQueue`, while the tenant is out of steps or too many actions run
  *   (plain events only). For the operator in `EventGate`, while the work for an earlier event has yielded.
- * - Stage 3, `#completeFacts`: in `FactsQueue`, if a version that started during stage 2 reads further attributes.
+ * - Stage 3, `#completeAttributes`: in `AttributesQueue`, if a version that started during stage 2 reads further attributes.
  * - Stage 4, `#evaluate`: in `RuleScheduler`, while its own `where` (stateless) or `each` (stateful) has yielded.
  * - Stage 5, `#dispatch`: a stateless rule runs the actions now, or first stores an acknowledged event in
  *   `StoredEvents`, where it passes stages 6 and 8 as its own output. A stateful rule passes the event to `KeyedRule`,
  *   which has the remaining stages.
- * - Stage 6: in `ChangeQuestions`, while the owner of its key is queried whether the event would change the state
+ * - Stage 6: in `ChangeQueries`, while the owner of its key is queried whether the event would change the state
  *   (operator only). If not, the event ends here. Then in `EventForwarder`, on its way to that owner.
  * - Stage 7, on the owner: for a tenant in `TenantQueue`, while the tenant is out of steps there (plain events only).
  *   For the operator in `KeyQueue`. Then the event changes the state.
  * - Stage 8, as an output: in `Outbox`, while its write is unconfirmed or too many actions run.
- * - Stage 9, as an output: in `FactsQueue`, while attributes are missing. Then the actions run.
+ * - Stage 9, as an output: in `AttributesQueue`, while attributes are missing. Then the actions run.
  *
  * Acknowledged events skip the queues marked "plain events only". They are rejected instead: at stage 4 or 7 if the
  * tenant is out of steps, and at stage 5 if too many actions run. Of these queues only the outbox, which includes
@@ -116,12 +116,12 @@ export class RunningRule {
   #processor: Processor;
   #version: RuleVersion;
   /** Provides device attributes. It is created by the first version that reads them, and stays until the rule stops. */
-  #facts: RuleFacts | undefined;
+  #attributes: RuleAttributes | undefined;
   /** Settles when the sink has been released. `unsubscribe` sets it. */
   #sinkStopped: Promise<unknown> | undefined;
   /** True if a user has paused the rule, or its tenant is suspended. */
   #isPaused = false;
-  #isPausedByPerson = false;
+  #isPausedByUser = false;
   /**
    * True if the rule cannot accept another event now. A stateful rule always can, because its outbox limits its
    * actions.
@@ -146,12 +146,12 @@ export class RunningRule {
       alarmEnds: new AlarmEnds(deps, this.monitor, (alarms) => void this.messages.announce(alarms)),
       cancel: this.#cancel,
       version: () => this.#version,
-      attributes: () => this.#facts,
+      attributes: () => this.#attributes,
     };
     this.#stateless = new StatelessProcessor(this.#parts);
     this.#processor = this.#stateless;
     this.pause(false);
-    if (quota) this.#cancel.listen(quota.suspension.changes.add(() => this.pause(this.#isPausedByPerson)));
+    if (quota) this.#cancel.listen(quota.suspension.changes.add(() => this.pause(this.#isPausedByUser)));
   }
 
   get rule(): CompiledRule {
@@ -169,7 +169,8 @@ export class RunningRule {
    */
   async run(next: CompiledRule): Promise<void> {
     const { deps, options, tenancy, replication } = this.#parts;
-    for (const doubt of next.findWarnings()) deps.logger.warn('a rule is doubtful', { file: next.file, doubt });
+    for (const warning of next.findWarnings())
+      deps.logger.warn('a rule is doubtful', { file: next.file, doubt: warning });
     const notifySteps = new NotifySteps(this.messages);
     const runActions = this.#buildActions(next, notifySteps);
     if (notifySteps.senders.size > 0) await this.messages.open(notifySteps);
@@ -188,9 +189,9 @@ export class RunningRule {
   }
 
   /** Pauses or resumes the rule at a user's request. The rule of a suspended tenant stays paused regardless. */
-  pause(isAsked: boolean): void {
-    this.#isPausedByPerson = isAsked;
-    const isPaused = isAsked || findQuota(this.#parts)?.suspension.isOn === true;
+  pause(isRequested: boolean): void {
+    this.#isPausedByUser = isRequested;
+    const isPaused = isRequested || findQuota(this.#parts)?.suspension.isOn === true;
     if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused);
     this.#isPaused = isPaused;
   }
@@ -216,7 +217,7 @@ export class RunningRule {
     const isDeleted = reason === 'deleted';
     this.unsubscribe(reason);
     this.monitor.stop();
-    if (this.#facts !== undefined) await this.#facts.drain(isDeleted ? 0 : drainMs);
+    if (this.#attributes !== undefined) await this.#attributes.drain(isDeleted ? 0 : drainMs);
     await tenancy.queue.drain(isDeleted ? 0 : drainMs);
     if (isDeleted) await this.messages.stop(true);
     const clearing = isDeleted ? alarmEnds.run(this.keyed, this.#version.removed) : undefined;
@@ -231,7 +232,7 @@ export class RunningRule {
     cancelDeadline();
     this.#cancel.cancel();
     this.#closeJoins(undefined);
-    this.#facts?.close();
+    this.#attributes?.close();
     await this.messages.stop(false);
     await this.#sinkStopped;
   }
@@ -257,8 +258,8 @@ export class RunningRule {
 
   /** Stage 1. A paused rule does not load the device of an event that it will drop. */
   readonly #receive: TakeEvent = (event, id, isOwn) =>
-    this.#facts && !this.#isPaused
-      ? this.#facts.admit(this.#schedule, event, id, isOwn)
+    this.#attributes && !this.#isPaused
+      ? this.#attributes.admit(this.#schedule, event, id, isOwn)
       : this.#schedule(event, id, isOwn);
 
   /**
@@ -268,14 +269,14 @@ export class RunningRule {
   readonly #schedule: TakeEvent = (event, id, isOwn) => {
     const { kind, queue } = this.#parts.tenancy;
     if (kind === 'operator') return queue.take(event, id, isOwn);
-    if (id !== undefined) return this.#completeFacts(event, id, isOwn);
-    return queue.isBusy ? queue.add(event, messageToHeapBytes(event)) : void this.#completeFacts(event);
+    if (id !== undefined) return this.#completeAttributes(event, id, isOwn);
+    return queue.isBusy ? queue.add(event, messageToHeapBytes(event)) : void this.#completeAttributes(event);
   };
 
   /** Stage 3. Loads any attributes that a newer version needs. */
-  readonly #completeFacts: TakeEvent = (event, id, isOwn) =>
-    this.#facts && !this.#isPaused
-      ? this.#facts.complete(this.#process, event, id, isOwn)
+  readonly #completeAttributes: TakeEvent = (event, id, isOwn) =>
+    this.#attributes && !this.#isPaused
+      ? this.#attributes.complete(this.#process, event, id, isOwn)
       : this.#process(event, id, isOwn);
 
   /** Stages 4 and 5. An acknowledged event is rejected here if the tenant is out of steps. */
@@ -316,7 +317,7 @@ export class RunningRule {
     return verdict.then(
       (known) => {
         if (this.rule === rule) return this.#dispatch(known, event, id, isOwn);
-        if (hasSameTopics(this.rule, rule)) return this.#completeFacts(given, id, isOwn);
+        if (hasSameTopics(this.rule, rule)) return this.#completeAttributes(given, id, isOwn);
         if (id !== undefined) throw new ClusterError('stopped', 'the rule has changed before it took the event');
         return this.monitor.lost(1, 'the rule has changed before it took them');
       },
@@ -363,14 +364,14 @@ export class RunningRule {
   #createTenancy(clock: Clock, quota: TenantQuota | undefined): Tenancy {
     const { monitor } = this;
     if (quota === undefined) {
-      const deps = { clock, monitor, cancel: this.#cancel, isFull: this.#isFull, take: this.#completeFacts };
+      const deps = { clock, monitor, cancel: this.#cancel, isFull: this.#isFull, take: this.#completeAttributes };
       return { kind: 'operator', queue: new EventGate(deps, must(this.rule.meter, 'the meter of a rule')) };
     }
     const mayRun = (): boolean => {
       if (quota.budget.isLowFor('event') || this.#isFull()) return false;
       return this.#processor.kind === 'stateful' || !quota.hasBusySteps(this.#processor.runningCount);
     };
-    const run = (event: BusEvent): void => void this.#completeFacts(event);
+    const run = (event: BusEvent): void => void this.#completeAttributes(event);
     const queue = new TenantQueue({ clock, quota, monitor, mayRun, run });
     return { kind: 'tenant', quota, queue, openEvents: new OpenEvents(clock, quota) };
   }
@@ -381,7 +382,7 @@ export class RunningRule {
     if (isPlain === true) return { kind: 'unreplicated', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
-    return { kind: 'replicated', sink, createOutputs: (openSteps) => new KeptOutputs(deps, openSteps) };
+    return { kind: 'replicated', sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
   }
 
   #openProcessor(next: CompiledRule, cluster: RuleCluster | undefined): Processor {
@@ -437,10 +438,14 @@ export class RunningRule {
     const alarmState = next.plan.alarm && this.keyed;
     const clearing = alarmEnds.run(alarmState === oldState ? undefined : oldState, old.removed, alarmState);
     this.#closeJoins(joins);
-    const judge = createJudge(next, joins, tenancy.kind === 'operator' ? tenancy.queue.use(next) : undefined);
-    this.#version = { rule: next, judge, runActions, joins, removed: new RemovedDevices(next) };
+    const evaluate = createEventEvaluator(
+      next,
+      joins,
+      tenancy.kind === 'operator' ? tenancy.queue.use(next) : undefined,
+    );
+    this.#version = { rule: next, judge: evaluate, runActions, joins, removed: new RemovedDevices(next) };
     this.#stateless.switchTo(this.#version);
-    this.#switchFacts(old.rule, next);
+    this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();
     monitor.note = undefined;
     if (oldState !== undefined && (!keepsState || old.rule.plan.shape !== next.plan.shape)) monitor.reset(0);
@@ -448,13 +453,19 @@ export class RunningRule {
     await Promise.all([clearing, keepsState ? oldState?.state.reload(next.plan) : oldState?.erase()]);
   }
 
-  #switchFacts(old: CompiledRule, next: CompiledRule): void {
-    if (this.#facts === undefined && next.attributes.names.length > 0) {
+  #switchAttributes(old: CompiledRule, next: CompiledRule): void {
+    if (this.#attributes === undefined && next.attributes.names.length > 0) {
       const quota = findQuota(this.#parts);
       const lease = must(ruleHostOf(this.#parts).openFacts?.(quota), 'a host that knows devices');
-      this.#facts = new RuleFacts({ ...this.#parts.deps, monitor: this.monitor, quota, lease, isFull: this.#isFull });
+      this.#attributes = new RuleAttributes({
+        ...this.#parts.deps,
+        monitor: this.monitor,
+        quota,
+        lease,
+        isFull: this.#isFull,
+      });
     }
-    this.#facts?.use(next, hasSameTopics(old, next));
+    this.#attributes?.use(next, hasSameTopics(old, next));
   }
 
   #switchInputs(old: Processor, cluster: RuleCluster | undefined): void {
@@ -511,27 +522,27 @@ export class RunningRule {
     };
     const group = { name: groupOf(name), strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
     const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);
-    const wanted = new Map<string, () => Pick<BusSubscription, 'stop'>>();
+    const desired = new Map<string, () => Pick<BusSubscription, 'stop'>>();
     if (latest.length > 0) {
-      wanted.set(['latest', ...latest].join('\n'), () =>
+      desired.set(['latest', ...latest].join('\n'), () =>
         bus.subscribe(latest, (event) => this.#onLatest(event), { id: `rule ${name} latest` }),
       );
     }
     if (from.length > 0) {
-      wanted.set([placement, ...from].join('\n'), () =>
+      desired.set([placement, ...from].join('\n'), () =>
         bus.subscribe(from, (event) => this.#receive(event), { ...options, group }),
       );
     }
-    if (plan.alarm !== undefined) wanted.set('alarm', () => answerAlarmRequests(name, deps, () => this.keyed));
+    if (plan.alarm !== undefined) desired.set('alarm', () => serveAlarmRequests(name, deps, () => this.keyed));
     const { topics } = this.#version.removed;
     const follow = () => followRemovals(name, deps, monitor, this.#removalTarget);
-    if (topics.length > 0) wanted.set(['removals', ...topics].join('\n'), follow);
+    if (topics.length > 0) desired.set(['removals', ...topics].join('\n'), follow);
     for (const [id, subscription] of this.#subscriptions) {
-      if (wanted.delete(id)) continue;
+      if (desired.delete(id)) continue;
       subscription.stop();
       this.#subscriptions.delete(id);
     }
-    for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
+    for (const [id, subscribe] of desired) this.#subscriptions.set(id, subscribe());
   }
 
   #onLatest(event: BusEvent): void {

@@ -64,14 +64,14 @@ async function selectPage(
     for (const alarm of alarms.filter((one) => devices === undefined || hasAlarm(devices, one))) {
       if (!matchesAlarm(given, alarm)) continue;
       state.total += 1;
-      if (placeOf(alarm) <= after) continue;
+      if (cursorOf(alarm) <= after) continue;
       if (own.length < limit && size.add(alarm, decodedBytes)) own.push(alarm);
       else last = own.at(-1);
     }
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }
-  return { alarms: own, ...state, ...(last && { next: placeOf(last) }) };
+  return { alarms: own, ...state, ...(last && { next: cursorOf(last) }) };
 }
 
 /**
@@ -97,6 +97,6 @@ export async function toScopedRequest(
 }
 
 /** The sort key of an alarm, which is also the paging cursor. */
-function placeOf({ rule, key }: Alarm): string {
+function cursorOf({ rule, key }: Alarm): string {
   return `${rule} ${key}`;
 }

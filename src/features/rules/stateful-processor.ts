@@ -115,9 +115,9 @@ export class StatefulProcessor {
 
   #runActions(message: RuleMessage): Promise<void> | undefined {
     const { runActions, removed } = this.#parts.version();
-    const facts = this.#parts.attributes();
-    if (facts === undefined) return runActions(message);
-    return facts.runOutput(message, runActions, () => removed.findName({ key: stateKeyOf(message) }));
+    const attributes = this.#parts.attributes();
+    if (attributes === undefined) return runActions(message);
+    return attributes.runOutput(message, runActions, () => removed.findName({ key: stateKeyOf(message) }));
   }
 
   async #readReports(topic: string): Promise<readonly PresentEvent[] | undefined> {

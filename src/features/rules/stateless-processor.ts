@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import { Pending } from '../../base/pending.js';
 import { setVariables } from './event-judge.js';
 import type { RunActions } from './flow/flow-runner.js';
-import type { KeptOutputs, OpenStep } from './kept-outputs.js';
+import type { OutputTracker, OpenStep } from './kept-outputs.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { stuckAfterMs } from './quota/stuck-work.js';
 import { findFillMax } from './rule-hops.js';
@@ -72,8 +72,8 @@ export class StatelessProcessor {
   prepare(next: CompiledRule, cluster: RuleCluster | undefined): void {
     if (this.#storedEvents !== undefined || !this.storesEvents(next)) return;
     const run: RunActions = (event) => {
-      const facts = this.#parts.attributes();
-      return facts === undefined ? this.#runStored(event) : facts.runStored(event, this.#runStored);
+      const attributes = this.#parts.attributes();
+      return attributes === undefined ? this.#runStored(event) : attributes.runStored(event, this.#runStored);
     };
     const deps = partsToKeyedDeps(this.#parts, cluster);
     // Stored and plain events run the same actions, so both use the event scheduler to yield.
@@ -144,7 +144,7 @@ export class StatelessProcessor {
     throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
   }
 
-  async #runAndAwaitOutputs(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
+  async #runAndAwaitOutputs(event: RuleEvent, outputs: OutputTracker): Promise<void> {
     const { tenancy, cancel, monitor } = this.#parts;
     monitor.counters.matched += 1;
     const running = this.#parts.version().runActions(outputs.attach(event));

@@ -5,7 +5,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import { toClusterName } from '../../base/tenant-names.js';
 import { perClock } from '../../base/time/per-clock.js';
 import type { Concern } from '../../host/concerns.js';
-import { awaitTurnToGiveUp, stuckAfterMs } from './quota/stuck-work.js';
+import { awaitTurnToAbort, stuckAfterMs } from './quota/stuck-work.js';
 
 /** The stream or bridge to which a step sends. */
 export interface StepTarget {
@@ -17,7 +17,7 @@ export interface StepTarget {
  * The position of a step in the retry queue of its target. The step keeps it across attempts, but the first attempt of
  * a later step can overtake it.
  */
-export interface RetryPlace {
+export interface RetrySlot {
   /**
    * Resolves when the step should retry, or is cancelled. `isAtLimit` means that the last attempt was rejected because
    * the stream is at its limit.
@@ -27,7 +27,7 @@ export interface RetryPlace {
   leave(): void;
 }
 
-interface Waiting {
+interface WaitingStep {
   readonly cancel: CancelToken;
   /** Wakes the waiting step. Undefined while an attempt is in progress. */
   proceed: (() => void) | undefined;
@@ -37,12 +37,12 @@ interface Waiting {
 
 /** An iteration over the steps of a queue. `rest` is undefined once it has reached the end. */
 interface Cursor {
-  rest: Iterator<Waiting> | undefined;
+  rest: Iterator<WaitingStep> | undefined;
 }
 
 const retryMs = 500;
 /** Number of oldest steps that retry in each round of `retryMs`. */
-const retriesAtOnce = 64;
+const retriesPerRound = 64;
 /** Number of further steps that retry in a round if the oldest fail. */
 const rotatingRetries = 8;
 
@@ -56,7 +56,7 @@ class RetryQueue {
   readonly tenant: string | undefined;
   readonly #clock: Clock;
   readonly #onEmpty: () => void;
-  readonly #steps = new Set<Waiting>();
+  readonly #steps = new Set<WaitingStep>();
   /** One cancellation listener per rule, because a token is slow with thousands of listeners. */
   readonly #listened = new Map<CancelToken, Unlisten>();
   /** The cursor that restarts at the oldest step in each round. */
@@ -73,12 +73,12 @@ class RetryQueue {
     this.tenant = tenant;
     this.#onEmpty = onEmpty;
     this.#stuckSinceMs = clock.now();
-    this.#plan();
+    this.#scheduleRound();
   }
 
   /** Adds a step to the queue. `cancel` MUST NOT be cancelled yet. */
-  join(cancel: CancelToken): RetryPlace {
-    const step: Waiting = { cancel, proceed: undefined, cursor: this.#oldest };
+  join(cancel: CancelToken): RetrySlot {
+    const step: WaitingStep = { cancel, proceed: undefined, cursor: this.#oldest };
     this.#steps.add(step);
     if (!this.#listened.has(cancel)) this.#listen(cancel);
     return {
@@ -109,18 +109,18 @@ class RetryQueue {
   }
 
   #listen(cancel: CancelToken): void {
-    const giveUp = (): void => {
+    const cancelSteps = (): void => {
       this.#listened.delete(cancel);
       for (const step of this.#steps) {
         if (step.cancel !== cancel) continue;
-        void awaitTurnToGiveUp(this.#clock).then(step.proceed);
+        void awaitTurnToAbort(this.#clock).then(step.proceed);
         step.proceed = undefined;
       }
     };
-    this.#listened.set(cancel, cancel.listen(giveUp));
+    this.#listened.set(cancel, cancel.listen(cancelSteps));
   }
 
-  #plan(): void {
+  #scheduleRound(): void {
     setSharedTimer(this.#clock, after(this.#clock.now(), retryMs), () => {
       if (this.#steps.size === 0) {
         for (const unlisten of this.#listened.values()) unlisten();
@@ -128,9 +128,9 @@ class RetryQueue {
       }
       this.#oldest.rest = this.#steps.values();
       this.#rotating.rest ??= this.#steps.values();
-      this.#rotatingLeft = this.#steps.size > retriesAtOnce ? rotatingRetries : 0;
-      this.#release(this.#oldest, retriesAtOnce);
-      return this.#plan();
+      this.#rotatingLeft = this.#steps.size > retriesPerRound ? rotatingRetries : 0;
+      this.#release(this.#oldest, retriesPerRound);
+      return this.#scheduleRound();
     });
   }
 
@@ -153,7 +153,7 @@ class RetryQueue {
   }
 
   /** Lets a step retry. Returns false if an attempt is already in progress. */
-  #wake(step: Waiting, cursor: Cursor): boolean {
+  #wake(step: WaitingStep, cursor: Cursor): boolean {
     const { proceed } = step;
     if (proceed === undefined) return false;
     step.proceed = undefined;
@@ -175,7 +175,7 @@ export function joinRetries(
     cancel,
   }: { readonly clock: Clock; readonly tenant: string | undefined; readonly cancel: CancelToken },
   { kind, name }: StepTarget,
-): RetryPlace {
+): RetrySlot {
   const [queues, id] = [queuesOf(clock), `${kind} ${toClusterName(tenant, name)}`];
   const queue = queues.get(id) ?? new RetryQueue(clock, tenant, () => queues.delete(id));
   queues.set(id, queue);
@@ -187,7 +187,7 @@ export function joinRetries(
  */
 export function findStuckTargets(clock: Clock, tenant: string): readonly Concern[] {
   return [...queuesOf(clock)].flatMap(([id, queue]) => {
-    const concern = queue.tenant === tenant ? queue.findWarning(id) : undefined;
-    return concern === undefined ? [] : [{ ...concern, tenant }];
+    const warning = queue.tenant === tenant ? queue.findWarning(id) : undefined;
+    return warning === undefined ? [] : [{ ...warning, tenant }];
   });
 }

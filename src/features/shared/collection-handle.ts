@@ -51,7 +51,7 @@ export class CollectionHandle {
     checkOptionNames(options, writeNames, 'a shared entry');
     const ttlMs = findGivenMs('ttl', options.ttl, options.ttlMs);
     if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, 1, ttlMsMax);
-    return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs ?? 0 })) === 'true';
+    return (await this.callKey({ operation, key, value: valueToJson(value), durationMs: ttlMs ?? 0 })) === 'true';
   }
 
   async entries(): Promise<readonly EntryChange[]> {
@@ -67,12 +67,12 @@ export class CollectionHandle {
     return new Observable<T>((subscriber) => {
       const cancel = new CancelSource();
       let isFirst = true;
-      const tell = (changes: readonly ReplicaChange[], replica: Replica): void => {
+      const notify = (changes: readonly ReplicaChange[], replica: Replica): void => {
         for (const event of toEvents(changes, replica, isFirst)) subscriber.next(event);
         isFirst = false;
       };
       this.client()
-        .then((client) => client.follow(this.id, cancel, tell))
+        .then((client) => client.follow(this.id, cancel, notify))
         .then(
           () => subscriber.complete(),
           (error: unknown) => subscriber.error(error),
@@ -83,6 +83,6 @@ export class CollectionHandle {
 }
 
 /** Encodes a value as JSON. Throws `invalid-value` or `too-large`. */
-export function valueToText(value: unknown): string {
+export function valueToJson(value: unknown): string {
   return checkJson('a shared value', value, valueBytesMax);
 }

@@ -75,10 +75,10 @@ export class Collection {
   #writtenAtUs = 0;
   #size = 0;
   /** Returns an error if the state store has no space for more data. */
-  readonly #findRoomFault: (() => Error | undefined) | undefined;
+  readonly #findCapacityError: (() => Error | undefined) | undefined;
 
-  constructor(id: string, loadId: string, findRoomFault?: () => Error | undefined) {
-    this.#findRoomFault = findRoomFault;
+  constructor(id: string, loadId: string, findCapacityError?: () => Error | undefined) {
+    this.#findCapacityError = findCapacityError;
     this.id = id;
     this.loadId = loadId;
   }
@@ -102,8 +102,8 @@ export class Collection {
   /** Sets a key. Throws `overloaded` if the collection is full, and `disk-full` if a state store is full. */
   set(key: string, value: string, ttlMs: number, nowMs: number): RecordWrite {
     const grows = value.length > (this.#entries.get(key)?.value.length ?? 0);
-    const fault = grows ? this.#findRoomFault?.() : undefined;
-    if (fault !== undefined) throw fault;
+    const error = grows ? this.#findCapacityError?.() : undefined;
+    if (error !== undefined) throw error;
     if (grows && this.#size >= collectionSizeMax) {
       throw new ClusterError('overloaded', `the shared ${this.id} is full: delete entries, or use several names`);
     }

@@ -1,7 +1,7 @@
 import { CancelSource } from '../../base/cancel.js';
 import { checkInteger } from '../../base/option-checks.js';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.js';
-import { CollectionHandle, valueToText } from './collection-handle.js';
+import { CollectionHandle, valueToJson } from './collection-handle.js';
 import type { SharedClient } from './shared-client.js';
 import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
 
@@ -56,11 +56,11 @@ async function loadLocalMap<Value>(
   const replica = await client.load(id);
   const parsed = new WeakMap<EntryChange, Value>();
   const cancel = new CancelSource();
-  let answeredAt = clock.now();
-  const answered = (): void => {
-    answeredAt = clock.now();
+  let respondedAt = clock.now();
+  const onResponse = (): void => {
+    respondedAt = clock.now();
   };
-  void client.follow(id, cancel, answered, replica);
+  void client.follow(id, cancel, onResponse, replica);
   return {
     get: (key) => {
       const entry = replica.entries.get(key);
@@ -69,7 +69,7 @@ async function loadLocalMap<Value>(
       return parsed.get(entry);
     },
     get ageMs() {
-      return clock.now() - answeredAt;
+      return clock.now() - respondedAt;
     },
     close: () => cancel.cancel(),
   };
@@ -109,7 +109,7 @@ function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
     clear: handle.clear,
     isPartial: handle.isPartial,
     push: async (item) => {
-      const value = valueToText(item);
+      const value = valueToJson(item);
       const client = await handle.client();
       // The caller chooses the key, so a push that reaches both sides of a partition merges into one item.
       await client.call(handle.id, { operation: 'set', key: client.createId(), value });

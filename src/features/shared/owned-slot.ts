@@ -21,8 +21,8 @@ export interface OwnerDeps {
 
 /** The long polls on one collection: `follow` calls of followers, and `await-item` calls of queue consumers. */
 interface Watchers {
-  readonly followers: HeldCalls;
-  readonly consumers: HeldCalls;
+  readonly followers: LongPolls;
+  readonly consumers: LongPolls;
   calledAt: number;
 }
 
@@ -30,7 +30,7 @@ interface Watchers {
 export class OwnedSlot {
   readonly #deps: OwnerDeps;
   readonly #isPartial: () => boolean;
-  readonly #findRoomFault: () => Error | undefined;
+  readonly #findCapacityError: () => Error | undefined;
   readonly #collections = new Map<string, Collection>();
   readonly #watched = new Map<Collection, Watchers>();
   /** Collections that have entries with a time to live. */
@@ -39,7 +39,7 @@ export class OwnedSlot {
   constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
     this.#deps = deps;
     this.#isPartial = () => role.isPartial(slot);
-    this.#findRoomFault = () => role.findRoomFault?.(slot);
+    this.#findCapacityError = () => role.findRoomFault?.(slot);
     const records: { readonly key: string; readonly record: SharedRecord }[] = [];
     for (const [key, bytes] of role.records(slot)) {
       const record = findRecord(bytes);
@@ -125,8 +125,8 @@ export class OwnedSlot {
 
   #watch(collection: Collection): Watchers {
     const watchers = this.#watched.get(collection) ?? {
-      followers: new HeldCalls(),
-      consumers: new HeldCalls(),
+      followers: new LongPolls(),
+      consumers: new LongPolls(),
       calledAt: 0,
     };
     watchers.calledAt = this.#deps.clock.now();
@@ -135,7 +135,7 @@ export class OwnedSlot {
   }
 
   #open(id: string): Collection {
-    const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId(), this.#findRoomFault);
+    const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId(), this.#findCapacityError);
     this.#collections.set(id, collection);
     return collection;
   }
@@ -149,7 +149,7 @@ export class OwnedSlot {
 }
 
 /** Long polls that wait for a change, in order of arrival. */
-class HeldCalls {
+class LongPolls {
   readonly #waiting = new Set<() => void>();
 
   /** Resolves when it is woken, or after `durationMs`. */

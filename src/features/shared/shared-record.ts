@@ -37,12 +37,12 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
  * discarded.
  */
 export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
-  const whole = sides.filter(({ isPartial }) => isPartial !== true);
-  const [kept] = whole.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left));
-  if (kept === undefined) return undefined;
-  const value = findRecord(kept.value)?.value;
+  const complete = sides.filter(({ isPartial }) => isPartial !== true);
+  const [winner] = complete.toSorted((left, right) => writtenAtOf(right) - writtenAtOf(left));
+  if (winner === undefined) return undefined;
+  const value = findRecord(winner.value)?.value;
   if (sides.some((side) => findRecord(side.value)?.value !== value)) dropped?.();
-  return kept.value;
+  return winner.value;
 }
 
 function writtenAtOf({ value }: RecordSide): number {

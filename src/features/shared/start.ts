@@ -20,8 +20,8 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
   const abandoned = (entries: number): void => {
     // A strict role also reports abandoned entries when another node still has their replicas.
     if (isStrict) return;
-    if (!isStored) logger.warn(lostText, { entries });
-    else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedText, { entries });
+    if (!isStored) logger.warn(lostMessage, { entries });
+    else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedMessage, { entries });
   };
   return new SharedClient({
     placement,
@@ -34,7 +34,7 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
   });
 }
 
-const lostText =
+const lostMessage =
   'shared data is lost with this shutdown, because no node stays that can take it: start the next node before you stop the last one, or set the option data';
-const storedText =
+const storedMessage =
   'shared data stays in the data directory of this node, and other nodes lack it until this one returns: call shared.join() on a node that stays';

@@ -51,13 +51,13 @@ async function settle(entries: readonly SettleEntry[], request: OperationRequest
     own.push(entry);
     byNode.set(node, own);
   }
-  const answers = new Map<SettleEntry | undefined, SettledTask>();
+  const results = new Map<SettleEntry | undefined, SettledTask>();
   await Promise.all(
     Array.from(byNode, async ([node, own]) => {
-      for (const [index, answer] of (await forward(node, own, request)).entries()) answers.set(own[index], answer);
+      for (const [index, result] of (await forward(node, own, request)).entries()) results.set(own[index], result);
     }),
   );
-  return entries.flatMap((entry) => answers.get(entry) ?? []);
+  return entries.flatMap((entry) => results.get(entry) ?? []);
 }
 
 /**

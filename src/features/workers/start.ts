@@ -23,7 +23,7 @@ const workersMax = 1000;
 /** Estimated heap size of a task without its value. */
 const taskBytes = 2048;
 /** The size of a value is estimated only up to this limit, so that the traversal stays short. */
-const weighedBytes = 16 * 1024 * 1024;
+const estimatedBytesMax = 16 * 1024 * 1024;
 /** Time that the sources get at shutdown to store the last outcomes. */
 const storeMs = 2000;
 
@@ -66,7 +66,7 @@ export class NodeWorkers {
       pending: this.#pending,
       admit: (value) => {
         caller.require(id.right, id.name);
-        return hold(toLiveBytes(value, weighedBytes, true));
+        return hold(toLiveBytes(value, estimatedBytesMax, true));
       },
       onCapacity: (count) => source.setCapacity?.(count),
       onWithdrawn: () => source.withdraw?.(),

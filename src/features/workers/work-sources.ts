@@ -41,7 +41,7 @@ const withdrawalsMs = 250;
  * Time to wait for another member to handle a forwarded event. The member may take longer, but the publisher then sees
  * a failure.
  */
-const passOnMs = 60_000;
+const forwardTimeoutMs = 60_000;
 
 /** An ordinary handler that offers its work to a session. */
 export interface WorkSource {
@@ -105,7 +105,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
   const { stream = '', consumer = '', options = {} } = take;
   const { clock, logger } = host.parts;
   const opened = (await host.api(streams).open(stream)).consumer(consumer, options);
-  const faults = new WarningLog(clock, logger);
+  const errorLog = new WarningLog(clock, logger);
   const renewMs = Math.min(1000, (toSettings(options).ackWaitMs ?? Infinity) / 3);
   const handle = async (event: Delivery, session: WorkerSession): Promise<void> => {
     const { attempt, topic, sequence, partition, key, timeMs, headers, value } = event;
@@ -113,8 +113,8 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     const fields = { stream, consumer, sequence, attempt };
     // The lease replaces `ackWait`.
     const release = ConsumedEvent.hold(event, clock, renewMs, Infinity);
-    let tell: ((isStored: boolean) => void) | undefined;
-    const outcome = await session.offer({ task, stored: new Promise((resolve) => void (tell = resolve)) });
+    let resolveStored: ((isStored: boolean) => void) | undefined;
+    const outcome = await session.offer({ task, stored: new Promise((resolve) => void (resolveStored = resolve)) });
     if (outcome.kind === 'failed') {
       logger.warn('a worker failed; the event is repeated if it has attempts left', {
         ...fields,
@@ -123,10 +123,10 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     }
     try {
       await (release(outcome.kind !== 'returned') ?? (outcome.kind === 'done' ? event.done() : event.later()));
-      tell?.(true);
+      resolveStored?.(true);
     } catch (error) {
-      tell?.(false);
-      faults.warn('events were not acknowledged and come again', consumer, { ...fields, error });
+      resolveStored?.(false);
+      errorLog.warn('events were not acknowledged and come again', consumer, { ...fields, error });
     }
   };
   return (session) =>
@@ -182,18 +182,18 @@ function consume(
 
 function serve(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id } = parts;
-  const { version = '', methods: answering = [], oneWay: silent = [] } = take;
-  const names = [...answering, ...silent];
+  const { version = '', methods: requestMethods = [], oneWay: oneWayMethods = [] } = take;
+  const names = [...requestMethods, ...oneWayMethods];
   const methods = Object.fromEntries(
-    names.map((name) => [name, silent.includes(name) ? oneWay<unknown>() : call<unknown, unknown>()]),
+    names.map((name) => [name, oneWayMethods.includes(name) ? oneWay<unknown>() : call<unknown, unknown>()]),
   );
   const contract = defineService(id.name, { version, methods });
   const drop = createDropReport(parts);
   let withdrawals: Promise<void> | undefined;
   let client: ServiceClient<typeof methods> | undefined;
-  const answer = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
+  const handleRequest = async (value: unknown, { method, headers, signal }: CallContext): Promise<unknown> =>
     toResult(await session.offer({ task: { attempt: 1, method, headers, value }, signal }));
-  const accept = async (value: unknown, { method, headers, caller }: CallContext): Promise<unknown> => {
+  const handleOneWay = async (value: unknown, { method, headers, caller }: CallContext): Promise<unknown> => {
     // The signal is not passed, because the deadline would drop a waiting one-way call silently.
     const outcome = await session.offer({ task: { attempt: 1, method, headers, value } });
     if (outcome.kind !== 'returned') return toResult(outcome);
@@ -202,7 +202,9 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
     client ??= host.rpc.client(contract);
     return client[method]?.(value, { headers: { ...headers, [callerHeader]: caller }, [passedOn]: true }).catch(drop);
   };
-  const handlers = Object.fromEntries(names.map((name) => [name, silent.includes(name) ? accept : answer]));
+  const handlers = Object.fromEntries(
+    names.map((name) => [name, oneWayMethods.includes(name) ? handleOneWay : handleRequest]),
+  );
   const served = host.rpc.register(contract, handlers, { id: `worker.${id.worker}` });
   return { withdraw: () => served.stop() };
 }
@@ -210,7 +212,7 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
 function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const drop = createDropReport(parts);
-  const faults = new WarningLog(host.parts.clock, host.parts.logger);
+  const errorLog = new WarningLog(host.parts.clock, host.parts.logger);
   const refusal = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
     const isBroadcast = findTopicError(topic) !== undefined;
@@ -228,10 +230,10 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const recover = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
       const why = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
-      faults.warn(`a worker ${why}, and its event is lost`, id.name, { group: id.name, topic: event.topic, error });
+      errorLog.warn(`a worker ${why}, and its event is lost`, id.name, { group: id.name, topic: event.topic, error });
       throw error;
     }
-    const isHandled = await (session.isOpen ? Promise.reject(error) : passOn(parts, event)).catch(drop);
+    const isHandled = await (session.isOpen ? Promise.reject(error) : forwardEvent(parts, event)).catch(drop);
     if (isHandled !== true) throw error;
   };
   const options: SubscribeOptions & SinkOptions = {
@@ -256,11 +258,11 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
  * Forwards an event to another member of the group. Resolves with true if that member handled it, and rejects if no
  * member received it.
  */
-async function passOn({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
+async function forwardEvent({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
   const peers = links.links().map(({ peer }) => peer);
-  const earlier = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
-  const { confirmed, missing } = await bus.bypass.passOn(event, id.name, earlier, passOnMs);
+  const olderPeers = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
+  const { confirmed, missing } = await bus.bypass.passOn(event, id.name, olderPeers, forwardTimeoutMs);
   if (confirmed.length > 0) return true;
   // The other node reports a failure of its handler, and the bus reports a lost link, so neither counts as a drop here.
   const isTaken = missing.some(({ why }) => why !== 'refused' && why !== 'dropped');

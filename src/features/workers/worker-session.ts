@@ -165,7 +165,7 @@ export class WorkerSession {
     if (entry.working !== true && task.stored !== undefined) {
       return this.#parts.pending.add(id, { user, leaseMs: this.#take.leaseMs, stored: task.stored });
     }
-    return { id, status: 'ok', ...(await this.#report(task, progress)) };
+    return { id, status: 'ok', ...(await this.#storeProgress(task, progress)) };
   }
 
   /** Stops accepting offers, and ends the response after the queued tasks. */
@@ -237,10 +237,10 @@ export class WorkerSession {
     // A worker that misses this learns it from its next renewal.
     this.#send?.(toMessage('cancel', { id: task.id }));
     this.#cancelled.add(task);
-    this.#tellCapacity();
+    this.#notifyCapacity();
   }
 
-  #tellCapacity(): void {
+  #notifyCapacity(): void {
     if (this.isOpen) this.#parts.onCapacity(this.concurrency - this.#cancelled.size);
   }
 
@@ -278,7 +278,7 @@ export class WorkerSession {
     this.#release(task, { kind: 'lost', error });
   }
 
-  async #report({ progress }: OpenTask, value: unknown): Promise<Pick<SettledTask, 'error'>> {
+  async #storeProgress({ progress }: OpenTask, value: unknown): Promise<Pick<SettledTask, 'error'>> {
     if (value === undefined) return {};
     if (progress === undefined) return { error: 'only the run of a job has progress' };
     try {
@@ -293,7 +293,7 @@ export class WorkerSession {
     task.cancelLease?.();
     task.end(outcome);
     this.#leased.delete(task.id);
-    if (this.#cancelled.delete(task)) this.#tellCapacity();
+    if (this.#cancelled.delete(task)) this.#notifyCapacity();
     this.#onChange();
   }
 

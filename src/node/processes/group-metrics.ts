@@ -1,6 +1,6 @@
 import type { ClusterNode } from '../cluster-node.js';
 import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.js';
-import { operate, operationsContract } from '../../features/operations/operations-contract.js';
+import { invokeOnNode, operationsContract } from '../../features/operations/operations-contract.js';
 import { textToBytes } from '../../base/text.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
@@ -18,7 +18,7 @@ export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
   const members = all.filter(({ tags }) => tags['process.group'] === group);
   const results = await Promise.allSettled(
     members.map(({ node, tags }) =>
-      operate(rpc, { node, timeoutMs: 3000 }, 'metricLines', {
+      invokeOnNode(rpc, { node, timeoutMs: 3000 }, 'metricLines', {
         process: Number(tags['process']),
         processes: members.length,
       }),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../base/assert.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   NetworkComponent,
@@ -224,7 +224,7 @@ async function greet(fixture: NetworkComponentFixture, owner: Owner): Promise<De
 class Owner {
   readonly clients: DeviceClient[] = [];
   readonly messages: TransportMessage[] = [];
-  readonly ends: ClientEnd[] = [];
+  readonly ends: DisconnectReason[] = [];
   refuse = false;
 
   async start(fixture: NetworkComponentFixture): Promise<void> {

@@ -7,7 +7,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
 import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
-import { KeptOutputs } from '../../../src/features/rules/kept-outputs.js';
+import { OutputTracker } from '../../../src/features/rules/kept-outputs.js';
 import {
   ruleRequestsMin,
   serverRequestsMax,
@@ -25,7 +25,7 @@ describe('thousands of steps that wait for a full stream', () => {
   function send(clock: Simulator, tenant: string, count: number, append: () => Promise<unknown>) {
     const cancel = new CancelSource();
     const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => true };
-    const outputs = new KeptOutputs({ sinks, clock, cancel, tenant, refused: assert.ifError });
+    const outputs = new OutputTracker({ sinks, clock, cancel, tenant, refused: assert.ifError });
     const firsts = numbers(count).map(() => outputs.send({ kind: 'stream', name: 'full' }, append));
     return { cancel, kept: Promise.allSettled(firsts).then(() => outputs.whenStored()) };
   }
@@ -62,7 +62,7 @@ describe('thousands of steps that wait for a full stream', () => {
     const clock = new Simulator({ seed: 1 });
     const sinks = { keepOutput: mock.fn<never>(), mayBeListed: () => false };
     const deps = { sinks, clock, cancel: new CancelSource(), tenant: undefined, refused: assert.ifError };
-    const outputs = new KeptOutputs(deps);
+    const outputs = new OutputTracker(deps);
     const ended: number[] = [];
     let error = full;
     const append = async (id: number): Promise<never> => {
@@ -108,7 +108,7 @@ describe('thousands of steps that wait for a full stream', () => {
     const deps = { sinks, clock, cancel: new CancelSource(), tenant: 'acme', refused: assert.ifError };
     let [endedCount, inTurn, turnMax] = [0, 0, 0];
     const run = async (): Promise<void> => {
-      const outputs = new KeptOutputs(deps);
+      const outputs = new OutputTracker(deps);
       await assert.rejects(outputs.send({ kind: 'stream', name: 'full' }, () => Promise.reject(full)));
       assert.equal(await outputs.whenStored(), false);
       if (inTurn === 0) clock.afterTurn(() => (inTurn = 0));

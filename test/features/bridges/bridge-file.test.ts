@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import { readBridge } from '../../../src/features/bridges/file/read-bridge.js';
-import { bridgeEnds } from '../../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../../src/features/bridges/bridge-ends.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -13,7 +13,7 @@ function read(text: string) {
   const fields = { server: 'tcp://t0', forwards: ['/a'], ...own };
   return readBridge(
     { name: 'up', fields },
-    new Map(Object.entries(bridgeEnds)),
+    new Map(Object.entries(builtInConnectors)),
     createFileTools(new Simulator({ seed: 1 }), {}, true),
   );
 }

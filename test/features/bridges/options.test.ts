@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import { must } from '../../../src/base/assert.js';
-import { bridgeEnds } from '../../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../../src/features/bridges/bridge-ends.js';
 import { type BridgeFile, readBridge } from '../../../src/features/bridges/file/read-bridge.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -10,7 +10,7 @@ function read(text: string, isDocument = true): Promise<BridgeFile> {
   const whole = `forwards: [/a]\n${text}`;
   const texts: unknown = isDocument ? parse(whole, { schema: 'failsafe' }) : undefined;
   const tools = createFileTools(new Simulator({ seed: 1 }), {}, isDocument);
-  return readBridge({ name: 'up', fields: parse(whole), texts }, new Map(Object.entries(bridgeEnds)), tools);
+  return readBridge({ name: 'up', fields: parse(whole), texts }, new Map(Object.entries(builtInConnectors)), tools);
 }
 
 describe('the fields of a bridge', () => {

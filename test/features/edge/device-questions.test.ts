@@ -4,7 +4,7 @@ import { readField } from '../../../src/base/errors.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import type { TransportMessage } from '../../../src/features/devices/api/device.js';
 import { SimDevice, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { questionHandlers } from '../../../src/features/edge/questions/question-handlers.js';
+import { deviceRequestHandlers } from '../../../src/features/edge/questions/question-handlers.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { settleLoading } from '../../settle-loading.js';
 import { fetchInSim } from '../files/file-fixture.js';
@@ -95,7 +95,7 @@ describe('a device that sends requests through an edge', function suite() {
     await start({ publish: ['/**'], answer: ['/**'] });
     await want('hub', 'tenant--acme.p/*', { limit: 1 });
     const hub = hostOf(pair.cluster.node('hub'));
-    const { wanted } = questionHandlers(hub, () => hub.parts.access.principalOf('edge1'));
+    const { wanted } = deviceRequestHandlers(hub, () => hub.parts.access.principalOf('edge1'));
     const codeOf = (device: unknown): Promise<unknown> =>
       Promise.resolve(wanted({ device } as never, {} as never)).catch((error: unknown) => readField(error, 'code'));
     const wrong = ['tenant--acme.p/a', `p/${'x'.repeat(1_000_000)}`, 5];

@@ -1,7 +1,7 @@
 import { neverCancelled } from '../../../src/testing/scenarios/history/sim-history.js';
 import type { HistorySeries } from '../../../src/features/history/api.js';
 import type { HistoryStore } from '../../../src/features/history/history-store.js';
-import { AnswerBuilder } from '../../../src/features/history/machine/answer-builder.js';
+import { QueryResultBuilder } from '../../../src/features/history/machine/answer-builder.js';
 import { listPeriods } from '../../../src/features/history/machine/periods.js';
 import { type AggregatePlan, AggregateReader } from '../../../src/features/history/query/aggregate-reader.js';
 
@@ -30,7 +30,7 @@ export async function askStore(
     ...given,
   } as const;
   const plan = { startsMs: listPeriods(asked), ...asked };
-  const builder = new AnswerBuilder(plan);
+  const builder = new QueryResultBuilder(plan);
   const notes = new Set<string>();
   const asking = { cancel: neverCancelled, notes, promised: new Map(), pause: () => Promise.resolve() };
   const named = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { keepTrying } from '../../../src/features/history/keep-trying.js';
+import { retryStart } from '../../../src/features/history/keep-trying.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -18,7 +18,7 @@ describe('the start of the history of a node', () => {
   it('immediately reports a failure other than a wait for other nodes, and each later reason once', async () => {
     const { cluster, node, errors, listConcerns } = await startNode();
     let failure: Error | undefined = new TypeError('first');
-    const trying = keepTrying(node, () => (failure === undefined ? Promise.resolve() : Promise.reject(failure)));
+    const trying = retryStart(node, () => (failure === undefined ? Promise.resolve() : Promise.reject(failure)));
     await trying.firstTry;
     assert.match(errors.join(), /does not record: .*first$/);
     await cluster.pass(20_000);
@@ -32,7 +32,7 @@ describe('the start of the history of a node', () => {
 
   it('reports a wait for other nodes only if it persists', async () => {
     const { cluster, node, errors } = await startNode();
-    keepTrying(node, () => Promise.reject(new ClusterError('unavailable', 'node b is away')));
+    retryStart(node, () => Promise.reject(new ClusterError('unavailable', 'node b is away')));
     await cluster.pass(1000);
     assert.equal(errors.length, 0);
     await cluster.pass(20_000);

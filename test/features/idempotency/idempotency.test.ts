@@ -4,7 +4,7 @@ import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.
 import { silentLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.js';
-import { valueToText } from '../../../src/features/idempotency/value-to-text.js';
+import { toCanonicalString } from '../../../src/features/idempotency/value-to-text.js';
 import {
   cacheCalls,
   call,
@@ -125,7 +125,7 @@ describe('a call with an idempotency key', () => {
       null,
       undefined,
     ];
-    assert.equal(new Set(values.map((value) => valueToText(value, String))).size, values.length);
+    assert.equal(new Set(values.map((value) => toCanonicalString(value, String))).size, values.length);
   });
 
   it('does not collide with the key of another method or login, and does not propagate it with the headers', async () => {

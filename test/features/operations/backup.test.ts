@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { BusyCluster, nodes } from './busy-cluster.js';
@@ -59,12 +59,12 @@ describe('a backup', () => {
     await cluster.startAll({ data: '/data' });
     const { rpc, streams } = cluster.node('a');
     const stream = await cluster.settle(streams.define('s'));
-    await cluster.settle(operate(rpc, target, 'beginBackup', 'x'));
-    await assert.rejects(cluster.settle(operate(rpc, target, 'beginBackup', 'y')), /another backup/);
+    await cluster.settle(invokeOnNode(rpc, target, 'beginBackup', 'x'));
+    await assert.rejects(cluster.settle(invokeOnNode(rpc, target, 'beginBackup', 'y')), /another backup/);
     const append = stream.append(1);
     await assert.rejects(cluster.settle(append, 2000), /not within 2000 ms/);
     await cluster.settle(append, 1500);
-    await assert.rejects(cluster.settle(operate(rpc, target, 'resumeWrites', 'x')), /has ended the backup/);
+    await assert.rejects(cluster.settle(invokeOnNode(rpc, target, 'resumeWrites', 'x')), /has ended the backup/);
   });
 
   it('detects a stream whose only node is down, until that node is declared lost', async () => {
@@ -72,12 +72,12 @@ describe('a backup', () => {
     await cluster.startAll({ data: '/data', registry: { voters: ['a:7700'] } });
     await cluster.settle(cluster.node('b').streams.define('s'));
     await cluster.settle(cluster.stop('b'));
-    const { unserved } = await cluster.settle(operate(cluster.node('a').rpc, target, 'condition', undefined));
+    const { unserved } = await cluster.settle(invokeOnNode(cluster.node('a').rpc, target, 'condition', undefined));
     assert.deepEqual(unserved, ['stream s (on b)']);
-    await cluster.settle(operate(cluster.node('a').rpc, target, 'lose', { node: 'b', yes: true }));
+    await cluster.settle(invokeOnNode(cluster.node('a').rpc, target, 'lose', { node: 'b', yes: true }));
     await cluster.pass(1000);
     assert.deepEqual(
-      (await cluster.settle(operate(cluster.node('a').rpc, target, 'condition', undefined))).unserved,
+      (await cluster.settle(invokeOnNode(cluster.node('a').rpc, target, 'condition', undefined))).unserved,
       [],
     );
   });

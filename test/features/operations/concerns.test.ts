@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { type Concern, healthOf } from '../../../src/host/concerns.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -34,7 +34,7 @@ describe('a warning of a node', () => {
     const cluster = new SimCluster(1, ['n1']);
     const node = await cluster.settle(cluster.start('n1'));
     healthOf(node).raise(concern);
-    const findings = await operate(node.rpc, { node: 'n1', timeoutMs: 5000 }, 'examine', undefined);
+    const findings = await invokeOnNode(node.rpc, { node: 'n1', timeoutMs: 5000 }, 'examine', undefined);
     assert.deepEqual(findings.at(-1), {
       check: 'stream a',
       result: 'failed',

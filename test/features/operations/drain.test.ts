@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { startVoters } from '../../state/registry/embedded/voter-cluster.js';
 import { BusyCluster } from './busy-cluster.js';
@@ -19,7 +19,7 @@ describe('drain @slow', () => {
       ] as const) {
         await busy.during(other, async () => {
           await cluster.settle(
-            operate(cluster.node(other).rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 50_000 }),
+            invokeOnNode(cluster.node(other).rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 50_000 }),
           );
           await cluster.until(() => cluster.node(node).state === 'stopped');
           await cluster.stop(node);
@@ -36,7 +36,9 @@ describe('drain @slow', () => {
   it('of two nodes concurrently stops only the one that the registry can lose', async () => {
     const { cluster } = await new BusyCluster(1).prepare();
     const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
-    const drains = ['a', 'b'].map((node) => operate(c.rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 }));
+    const drains = ['a', 'b'].map((node) =>
+      invokeOnNode(c.rpc, { node, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 }),
+    );
     const results = await cluster.settle(Promise.allSettled(drains));
     assert.deepEqual([a.state, b.state].toSorted(), ['running', 'stopped']);
     assert.match(String(results.find((one) => one.status === 'rejected')?.reason), /registry would lose its majority/);
@@ -49,7 +51,7 @@ describe('drain @slow', () => {
     for (const address of ['v3:7700', 'v4:7700']) await cluster.settle(backend.changeVoters('remove', address));
     await cluster.settle(cluster.stop('v2'));
     const drain = (node: string): Promise<void> =>
-      cluster.settle(operate(cluster.node('v0').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 3000 }));
+      cluster.settle(invokeOnNode(cluster.node('v0').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 3000 }));
     for (const removed of ['v3', 'v4']) {
       await assert.rejects(drain('v1'), /registry would lose its majority/);
       await drain(removed);
@@ -102,7 +104,7 @@ describe('drain @slow', () => {
     const all = ['a', 'b', 'c'].map((name) => cluster.node(name));
     await cluster.settle(
       Promise.all(
-        all.map(({ rpc, name }) => operate(rpc, { node: name, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 })),
+        all.map(({ rpc, name }) => invokeOnNode(rpc, { node: name, timeoutMs: 60_000 }, 'drain', { waitMs: 20_000 })),
       ),
     );
     await cluster.until(() => all.every(({ state }) => state === 'stopped'));
@@ -116,7 +118,7 @@ describe('drain @slow', () => {
     await cluster.settle(cluster.stop('b'));
     await cluster.pass(5000);
     const drain = (waitMs: number): Promise<void> =>
-      cluster.settle(operate(a.rpc, { node: 'a', timeoutMs: 9000 }, 'drain', { waitMs }));
+      cluster.settle(invokeOnNode(a.rpc, { node: 'a', timeoutMs: 9000 }, 'drain', { waitMs }));
     await assert.rejects(drain(2000), /a keeps running, because on a stream s lacks an in-sync replica/);
     assert.equal(a.state, 'running');
     await drain(0);
@@ -127,7 +129,7 @@ describe('drain @slow', () => {
 describe('drain with a partitioned stream', () => {
   let cluster: SimCluster;
   const drain = (node: string): Promise<void> =>
-    cluster.settle(operate(cluster.node('a').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 5000 }));
+    cluster.settle(invokeOnNode(cluster.node('a').rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 5000 }));
 
   beforeEach(async () => {
     cluster = new SimCluster(1, ['a', 'b']);
@@ -149,7 +151,7 @@ describe('drain with three replicas', () => {
     await cluster.startAll({ data: '/data' });
     const { streams, rpc } = cluster.node('a');
     const drain = (node: string): Promise<void> =>
-      cluster.settle(operate(rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 2000 }));
+      cluster.settle(invokeOnNode(rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 2000 }));
     cluster.disk('c').faults.totalBytes = 0;
     const stream = await cluster.settle(streams.define('s', { copies: 3 }));
     await cluster.settle(stream.append(1));
@@ -171,7 +173,7 @@ describe('the cluster key', () => {
         await cluster.settle(cluster.stop(name));
         const { rpc } = await cluster.settle(cluster.start(name, { ...keys, joinRequired: true }));
         assert.equal(
-          (await cluster.settle(operate(rpc, { node: other, timeoutMs: 100 }, 'condition', undefined))).storage,
+          (await cluster.settle(invokeOnNode(rpc, { node: other, timeoutMs: 100 }, 'condition', undefined))).storage,
           'none',
         );
       }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LossReport, operate } from '../../../src/features/operations/operations-contract.js';
+import { type LossReport, invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { defineObject } from '../../../src/index.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -18,7 +18,7 @@ async function prepare(): Promise<{ cluster: SimCluster; lose: (node: string, ye
   const target = { node: 'v', timeoutMs: 10_000 };
   return {
     cluster,
-    lose: (node, yes) => cluster.settle(operate(cluster.node('v').rpc, target, 'lose', { node, yes })),
+    lose: (node, yes) => cluster.settle(invokeOnNode(cluster.node('v').rpc, target, 'lose', { node, yes })),
   };
 }
 

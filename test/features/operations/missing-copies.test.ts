@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { findMissingCopies } from '../../../src/features/operations/missing-copies.js';
+import { findMissingReplicas } from '../../../src/features/operations/missing-copies.js';
 
 /** Each letter is a process on the machine of that name. */
 function judge(machines: string): string {
   const dataNodes = Array.from(machines, (machine, at) => ({ name: `n${at}`, machine, copies: 3 as const }));
   const rest = { hasRegistry: true, voters: [], streams: [], leaderless: [], roles: [], unlisted: [] };
-  return findMissingCopies({ ...rest, self: 'n0', copies: 3, dataNodes })
+  return findMissingReplicas({ ...rest, self: 'n0', copies: 3, dataNodes })
     .map(({ message }) => message)
     .join();
 }

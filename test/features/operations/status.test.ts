@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -68,7 +68,9 @@ describe('the status of a cluster', function status() {
     await cluster.pass(5000);
     cluster.kill('c', 'reset');
     await cluster.pass(15_000);
-    await cluster.settle(operate(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'removeVoter', 'c:7700'));
+    await cluster.settle(
+      invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'removeVoter', 'c:7700'),
+    );
     assert.doesNotMatch(await readConcerns(cluster, 'a'), /^voter|orders/m);
     await cluster.settle(cluster.start('c', withCopies(names)));
     await cluster.pass(30_000);

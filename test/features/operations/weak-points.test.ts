@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { healthOf, mergeWeakPoints } from '../../../src/host/concerns.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
 import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
@@ -163,7 +163,9 @@ describe('the single points of failure', () => {
       const cluster = new SimCluster(1, ['a']);
       const node = await cluster.settle(cluster.start('a', { data: 'data', ...options }));
       if ('registry' in options) await cluster.settle(node.streams.define('plain'));
-      const found = await cluster.settle(operate(node.rpc, { node: 'a', timeoutMs: 5000 }, 'weakPoints', undefined));
+      const found = await cluster.settle(
+        invokeOnNode(node.rpc, { node: 'a', timeoutMs: 5000 }, 'weakPoints', undefined),
+      );
       assert.deepEqual(
         found.map(({ subject }) => subject),
         expected,

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import type { DeviceState } from '../../../src/features/devices/api/device.js';
 import { stateTopic } from '../../../src/features/devices/directory/device-name.js';
-import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
-import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
+import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { LocalRule } from './state/local-rule.js';
 import { outputsOf } from './trial-fixture.js';
@@ -13,7 +13,7 @@ const page = 'docs/guide/alarms.md';
 const minuteMs = 60_000;
 const head = 'name: boiler-hot\nfrom: /device/boiler/{device}/message/property/report\neach: device\n';
 const hot = `${head}alarm: { raise: value.properties.temperature > 80 }\n`;
-const report = (id: string, properties: object, atMs = 0): TrialEvent => ({
+const report = (id: string, properties: object, atMs = 0): DryRunEvent => ({
   topic: `/device/boiler/${id}/message/property/report`,
   value: { properties },
   atMs,
@@ -66,7 +66,7 @@ describe('the alarm recipes', () => {
   it('read the limit and the mail on/off flag from the settings', async () => {
     const text = `${head}alarm: { raise: value.properties.temperature > ${quoted('settings.?limit')} }
 ${notify(quoted('if: settings'), '{key}')}`;
-    const devices = readTrialDevices({
+    const devices = readDryRunDevices({
       'boiler/high': { settings: { limit: '90' } },
       'boiler/quiet': { settings: { mail: 'false' } },
     });

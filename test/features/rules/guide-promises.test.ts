@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/base/text.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
-import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
-import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
+import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { runBlock } from '../../docs/run-block.js';
 import { readNamedBlock } from '../../docs/snippets.js';
@@ -14,7 +14,7 @@ import { outputsOf } from './trial-fixture.js';
 
 const alarms = 'docs/guide/alarms.md';
 const minuteMs = 60_000;
-const report = (device: string, properties: object, atMs = 0): TrialEvent => ({
+const report = (device: string, properties: object, atMs = 0): DryRunEvent => ({
   topic: `/device/${device}/message/property/report`,
   value: { properties },
   atMs,
@@ -84,7 +84,7 @@ describe('a rule, as its guide says', () => {
   it('averages over the devices of a site', async () => {
     const text = `name: r\nfrom: /device/m/{device}/message/**\neach: labels.site\nwindow: 1m
 aggregate: { mean: { avg: value.properties.t } }\nto: /out/{key}`;
-    const devices = readTrialDevices({ 'm/a': { labels: { site: 'x' } }, 'm/b': { labels: { site: 'x' } } });
+    const devices = readDryRunDevices({ 'm/a': { labels: { site: 'x' } }, 'm/b': { labels: { site: 'x' } } });
     const events = [report('m/a', { t: 1 }), report('m/b', { t: 3 })];
     assert.deepEqual(await outputsOf(text, events, { devices }), ['/out/x {"mean":2}']);
   });
@@ -185,7 +185,7 @@ notify:
   mail: { server: 'smtp://mail.test', from: a@x.test, to: '{labels.owner}' }
   text: '{isoTime(alarm.raisedMs, "Europe/Berlin")}'`;
     const [nowMs, time] = [1_767_607_200_000, '2026-01-05T11:00:00.000+01:00'];
-    const devices = readTrialDevices({ 'leak/k': { labels: { owner: 'ann@x.test' } } });
+    const devices = readDryRunDevices({ 'leak/k': { labels: { owner: 'ann@x.test' } } });
     const lines = await outputsOf(text, [report('leak/k', {}, nowMs)], { devices, nowMs });
     assert.equal(lines.at(-1), `ann@x.test {"subject":"${time}","text":"${time}"}`);
   });

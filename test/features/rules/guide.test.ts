@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 
@@ -20,5 +20,5 @@ describe('the guide to connecting devices', () => {
 
 function faultsOf(text: string): string[] {
   const result = compileRules([{ file: 'cool.yaml', text }], new Simulator({ seed: 1 }));
-  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+  return result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)) : [];
 }

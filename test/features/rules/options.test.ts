@@ -7,7 +7,7 @@ import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js'
 import { documentKinds } from '../../../src/features/rules/kinds.js';
 import { ruleFields, stepFields } from '../../../src/features/rules/options.js';
 import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
 import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
 import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
 import type { ResourceDocument } from '../../../src/host/resource-kind.js';
@@ -211,5 +211,5 @@ function compile(rest: string, steps: RuleSteps = {}): CompiledRule {
 
 function faultsOf(rest: string, more: Partial<RuleSource> = {}): string[] {
   const result = compileRules([{ file: 'r', text: head + rest, ...more }], new Simulator({ seed: 1 }));
-  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+  return result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)) : [];
 }

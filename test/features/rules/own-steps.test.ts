@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import type { RuleExtensions } from '../../../src/features/rules/api.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -94,7 +94,10 @@ describe('a rule with custom steps and functions', () => {
     const compile = (steps: RuleExtensions['steps']): ReturnType<typeof compileRules> =>
       compileRules([{ file: 'r.yaml', text: 'name: r\nfrom: /t\nodd: 1\n' }], simulator, { steps: steps ?? {} });
     const faulty = compile({ odd });
-    assert.match(faulty.kind === 'faulty' ? faultToText(faulty.faults[0] ?? assert.fail()) : '', /^r.yaml:3:6: /);
+    assert.match(
+      faulty.kind === 'faulty' ? formatRuleFileError(faulty.faults[0] ?? assert.fail()) : '',
+      /^r.yaml:3:6: /,
+    );
     const empty = compile({ odd: { read: () => 1, compile: () => ({}) as never } });
     assert.ok(empty.kind === 'rules');
     const bus = new PlainCluster(simulator).bus('n1');
@@ -215,5 +218,5 @@ to: /out/beside\nonFailure: { to: /out/failure }`;
 
 function faultsOf(text: string): string[] {
   const result = compileRules([{ file: 'r.yaml', text }], new Simulator({ seed: 1 }), extensions);
-  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+  return result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)) : [];
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { ClusterError } from '../../../src/base/errors.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { faultsToError, faultToText } from '../../../src/features/rules/rule-fault.js';
+import { combineRuleFileErrors, formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const good = 'name: r\nfrom: /a/{x}\nto: /b\n';
@@ -217,7 +217,7 @@ describe('a rule file', () => {
     );
     const result = compileRules([{ file: 'rule.yaml', text }], new Simulator({ seed: 1 }));
     assert.ok(result.kind === 'faulty');
-    const error = faultsToError(result.faults);
+    const error = combineRuleFileErrors(result.faults);
     assert.ok(error instanceof ClusterError && error.code === 'invalid-options');
     assert.equal(error.message.split('\n  example: ').length, 4);
   });
@@ -245,11 +245,11 @@ describe('a rule file', () => {
   it('of the demo is well formed', () => {
     const file = 'examples/demo/rules/climate.yaml';
     const result = compileRules([{ file, text: readFileSync(file, 'utf8') }], new Simulator({ seed: 1 }));
-    assert.deepEqual(result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [], []);
+    assert.deepEqual(result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)) : [], []);
   });
 });
 
 function faultsOf(text: string): string[] {
   const result = compileRules([{ file: 'rule.yaml', text }], new Simulator({ seed: 1 }));
-  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)) : [];
+  return result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)) : [];
 }

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/base/text.js';
-import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
-import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
+import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
 import { findAllBlocks, readNamedBlock } from '../../docs/snippets.js';
 import { outputsOf } from './trial-fixture.js';
 
-const report = (device: string, properties: object): TrialEvent => ({
+const report = (device: string, properties: object): DryRunEvent => ({
   topic: `/device/${device}/message/property/report`,
   value: { properties },
 });
-const demo = (temperature: number): TrialEvent => ({ topic: '/demo/a', value: { temperature, mode: 'eco' } });
-const mqtt = (topic: string, text: string): TrialEvent => ({ topic: `/mqtt/${topic}`, value: textToBytes(text) });
-const boiler = (id: string, temperature: number, atMs = 0): TrialEvent => ({
+const demo = (temperature: number): DryRunEvent => ({ topic: '/demo/a', value: { temperature, mode: 'eco' } });
+const mqtt = (topic: string, text: string): DryRunEvent => ({ topic: `/mqtt/${topic}`, value: textToBytes(text) });
+const boiler = (id: string, temperature: number, atMs = 0): DryRunEvent => ({
   ...report(`boiler/${id}`, { temperature }),
   atMs,
 });
 const hall = '{"room":"hall","temperature":31}';
 
 /** By the name of the block: events, and the beginning of each output. */
-const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
+const cases: Readonly<Record<string, readonly [DryRunEvent[], ...string[]]>> = {
   hot: [[boiler('b1', 85), boiler('b1', 70)], '/hot/b1 {"boiler":"b1","celsius":85}', 'where is false: 70 > 80'],
   'hot-once': [
     [boiler('b1', 85), boiler('b1', 86, 1000), boiler('b2', 87, 2000), boiler('b1', 88, 61_000)],
@@ -120,7 +120,7 @@ describe('the guides to rules, steps, SQL and Node-RED', () => {
   const sql = readFileSync('docs/reference/from/rules.md', 'utf8');
 
   const north = { labels: { site: 'north' } };
-  const devices = readTrialDevices({
+  const devices = readDryRunDevices({
     'boiler/b1': { settings: { limit: '90' }, ...north },
     'meter/a': north,
     'meter/b': north,

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { toJson } from '../../../src/base/plain-json.js';
-import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
+import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
-import { runTrial, type TrialSetup } from '../../../src/features/rules/trial/rule-trial.js';
+import { runDryRun, type DryRunSetup } from '../../../src/features/rules/trial/rule-trial.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 /** What rules send for these events, and their failures, each as one line. Time begins at 0. */
 export async function outputsOf(
   text: string,
-  events: readonly TrialEvent[],
-  more: Partial<TrialSetup> = {},
+  events: readonly DryRunEvent[],
+  more: Partial<DryRunSetup> = {},
 ): Promise<string[]> {
   const lines: string[] = [];
-  const { faults } = await runTrial({
+  const { faults } = await runDryRun({
     sources: [{ file: 'rule.yaml', text }],
     language: {},
     host: createLocalHost({ clock: new Simulator({ seed: 1 }), logger: silentLogger }),

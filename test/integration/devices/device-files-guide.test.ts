@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { createProgram } from '../../../src/cli/commands.js';
-import { tryImport } from '../../../src/features/devices/commands/import-devices.js';
+import { dryRunImport } from '../../../src/features/devices/commands/import-devices.js';
 import type { CommandRuntime } from '../../../src/host/commands/command.js';
 import { type ClusterNode, loadProducts } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
@@ -141,7 +141,11 @@ describe('import and export of devices', function () {
     const work = { terminal: new KeptTerminal(), print: (_value: unknown, line: string) => lines.push(line) };
     const path = brokers.file('three.csv', 'id\ntenant--a.p/a\ntenant--a.p/b\ntenant--b.p/a\ntenant--a.p/c');
     await assert.rejects(
-      tryImport(work as unknown as CommandRuntime, path, {}, async () => ({ result: 'added', changes: [], room: 2 })),
+      dryRunImport(work as unknown as CommandRuntime, path, {}, async () => ({
+        result: 'added',
+        changes: [],
+        room: 2,
+      })),
     );
     assert.match(lines.join('\n'), /^(?:add .*\n){3}refuse .*:5: .*registeredDevicesMax/);
   });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
@@ -57,7 +57,7 @@ describe('a cluster with slow disks @slow', () => {
       await begin(three);
       await slowDown('c');
       const { cluster } = nodes;
-      const drain = operate(cluster.node(other).rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 4000 });
+      const drain = invokeOnNode(cluster.node(other).rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 4000 });
       assert.deepEqual(findDegraded(), ['c']);
       await cluster.settle(drain);
       await cluster.until(() => cluster.node(node).state === 'stopped');

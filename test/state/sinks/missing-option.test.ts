@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-option.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
@@ -100,7 +100,7 @@ describe('a growing cluster', () => {
     await cluster.settle(cluster.node('a').registry.put('/color', 'red'));
     for (const name of names) await restart(name, withCopies(names));
     for (const name of ['b', 'c']) {
-      await cluster.settle(operate(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
+      await cluster.settle(invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
     }
     await cluster.settle(cluster.stop('b'));
     assert.equal((await cluster.settle(cluster.node('c').registry.get('/color')))?.value, 'red');

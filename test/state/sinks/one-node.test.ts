@@ -3,7 +3,7 @@ import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { operate } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
@@ -144,7 +144,7 @@ describe('one node with copies: 1', function () {
     await report('a', 5);
     await brokers.start(['b', 'c'], '', { ...alone, registry: { voters: [] }, seeds: ['a:7700'] });
     for (const name of ['b', 'c']) {
-      await cluster.settle(operate(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
+      await cluster.settle(invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
     }
     for (const name of names) {
       const client = await report(name, 5);

@@ -3,7 +3,7 @@ import type { DeviceEntry } from '../../../src/features/devices/api.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { Column } from '../../../src/features/devices/commands/device-columns.js';
 import { type DeviceFile, readDeviceFile } from '../../../src/features/devices/commands/read-device-file.js';
-import { StrayTexts } from '../../../src/features/devices/commands/setting-cells.js';
+import { SettingTypoDetector } from '../../../src/features/devices/commands/setting-cells.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 
 /** A row that can be imported. */
@@ -35,7 +35,7 @@ export async function readImportPlan(
   models: readonly ProductModel[] = [],
 ): Promise<ImportPlan> {
   const file = openFile(bytes, product, models);
-  const strays = new StrayTexts(models, file.delimiter);
+  const strays = new SettingTypoDetector(models, file.delimiter);
   const rows: ImportRow[] = [];
   const faults: { line: number; fault: string }[] = [];
   for await (const row of file.rows) {

@@ -47,7 +47,7 @@ export interface BridgeSettings {
   /** A string, or an array of strings. */
   texts(name: string): readonly string[] | undefined;
   word<Word extends string>(name: string, words: readonly Word[]): Word | undefined;
-  integer(name: string, least: number, most: number): number | undefined;
+  integer(name: string, min: number, max: number): number | undefined;
   flag(name: string): boolean | undefined;
   /** A duration such as `500ms`, `5s` or `1h`, in milliseconds. A bare number is in units of `unitMs`, by default 1. */
   duration(name: string, unitMs?: number): number | undefined;
@@ -147,7 +147,7 @@ export interface BridgeContext {
   /** Counts messages that the connector resends by itself, such as when it splits a batch. */
   readonly onRepeated?: ((count: number) => void) | undefined;
   /** Finds the queued messages that the server will retain. */
-  readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
+  readonly findRetained?: ((selector: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */
   dial(server: BridgeServer, defaultPort: number): Promise<Connection>;
 }

@@ -4,14 +4,14 @@ import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { BridgeInfo } from '../api.js';
-import type { EndState } from '../end-state.js';
-import { type BridgeFile, type BridgeSource, type EndEntry, readBridge } from '../file/read-bridge.js';
+import type { ConnectorState } from '../end-state.js';
+import { type BridgeFile, type BridgeSource, type ConnectorEntry, readBridge } from '../file/read-bridge.js';
 import { createFileTools } from '../file-tools.js';
 import { loadBridges } from '../load-bridges.js';
 import type { SentState } from '../part-runner.js';
 import type { BridgeServer } from './bridge.js';
 
-export type { EndState, EndStateOwner } from '../end-state.js';
+export type { ConnectorState, ConnectorStateOwner } from '../end-state.js';
 export { firstHost, requireOneHost } from '../ends/clients.js';
 export { clickHouseToken } from '../ends/http/clickhouse-token.js';
 export { toError, toRefusal } from '../ends/http/http-refusals.js';
@@ -27,10 +27,10 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   /** The name of the bridge. It contains a dot, so it cannot collide with a user's bridge. */
   readonly name: string;
   /** The available connectors, by type. */
-  readonly connectors: Readonly<Record<string, EndEntry>>;
+  readonly connectors: Readonly<Record<string, ConnectorEntry>>;
   /** Computes the key of a message when it is sent. It replaces the field `key`. */
   readonly keyOf: (event: BusEvent) => string;
-  readonly endState?: EndState;
+  readonly endState?: ConnectorState;
 }
 
 /** A feature's bridge that runs on this node. */
@@ -45,7 +45,7 @@ export interface FeatureBridge {
   /** Returns a short message for an error, with secrets redacted. */
   describe(error: unknown): string;
   findWriteError(): string | undefined;
-  /** True if any node runs bridges of a release that does not support `EndState`. */
+  /** True if any node runs bridges of a release that does not support `ConnectorState`. */
   hasEarlierRelease(): boolean;
   /** Stops the bridge. Its queue is retained, and reports keep waiting for the bridge unless `isDeleted` is set. */
   stop(isDeleted: boolean): Promise<void>;

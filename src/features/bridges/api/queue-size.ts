@@ -1,2 +1,2 @@
 /** The default size of the queue of a bridge. */
-export const usualQueueSize = '1GiB';
+export const defaultQueueSize = '1GiB';

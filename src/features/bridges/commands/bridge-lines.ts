@@ -9,8 +9,8 @@ export function bridgeToLine({ name, type, state, trouble, counters, intake }: B
   const dropped = Object.values(counters.dropped).reduce((sum, count) => sum + count, 0);
   const sum = `${taken} taken = ${delivered} delivered + ${waiting} waiting + ${inFlight} in flight + ${dropped} dropped`;
   const missed = intake.missed > 0 ? pc.yellow(`; ${intake.missed} missed`) : '';
-  const words = trouble === undefined ? '' : `; ${pc.red('not ready')}: ${escapeControls(trouble)}`;
-  return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}${words}`;
+  const errorSuffix = trouble === undefined ? '' : `; ${pc.red('not ready')}: ${escapeControls(trouble)}`;
+  return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}${errorSuffix}`;
 }
 
 /** Formats a bridge with its parts and servers. */
@@ -21,8 +21,8 @@ export function bridgeToLines(info: BridgeInfo): readonly string[] {
     'not queued': info.intake,
     received: info.received,
   })) {
-    const texts = Object.entries<number>(counts).flatMap(([what, count]) => (count > 0 ? [`${count} ${what}`] : []));
-    if (texts.length > 0) lines.push(`${title}: ${texts.join(', ')}`);
+    const entries = Object.entries<number>(counts).flatMap(([what, count]) => (count > 0 ? [`${count} ${what}`] : []));
+    if (entries.length > 0) lines.push(`${title}: ${entries.join(', ')}`);
   }
   for (const { part, node, state, queue, counters, servers } of info.parts) {
     lines.push(

@@ -13,7 +13,7 @@ export function firstHost({ hosts: [first] }: BridgeServer, defaultPort: number)
 }
 
 /** `host:port`, with brackets around an IPv6 address. */
-export function hostToText({ host, port }: { host: string; port: number }): string {
+export function hostToString({ host, port }: { host: string; port: number }): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
@@ -32,7 +32,7 @@ export function requireNoSubscriptions({ subscriptions, settings, type }: Bridge
 }
 
 /** Reads a required, non-empty string field. */
-export function requireText(settings: BridgeSettings, name: string, todo: string): string {
+export function requireString(settings: BridgeSettings, name: string, todo: string): string {
   const text = settings.text(name);
   if (text === undefined || text === '') throw settings.fault(name, todo);
   return text;

@@ -16,7 +16,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { firstHost, headersOf, hostToText, requireOneHost, requireText } from './clients.js';
+import { firstHost, headersOf, hostToString, requireOneHost, requireString } from './clients.js';
 import { Outcome, type Refusal } from './outcome.js';
 import { take } from '../file/fields.js';
 import { jetstreamFields, jetstreamSubscriptionFields } from './options.js';
@@ -60,13 +60,13 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
  * acknowledged only after `deliver` has resolved. Until then the server is regularly notified that it is still in
  * progress.
  */
-export const jetstreamEnd: BridgeEnd = {
+export const jetstreamConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
     const given = take(plan.settings, jetstreamFields);
     const { start, domain } = given;
     const sources = plan.subscriptions.map((item, route): Source => {
-      const subject = requireText(item, 'remoteTopic', 'give a subject, such as orders.>');
+      const subject = requireString(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
       const { stream, consumer = `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}` } = take(
         item,
@@ -117,7 +117,7 @@ async function openSession(
   const tls = handshakeFirst ? { rejectUnauthorized: true, ...server.tls } : server.tls;
   await waitForGreeting({ ...server, tls: handshakeFirst ? tls : undefined }, context);
   const connection = await nats.connect({
-    servers: hostToText(firstHost(server, 4222)),
+    servers: hostToString(firstHost(server, 4222)),
     name: `scalebus-${name}`,
     reconnect: false,
     noAsyncTraces: true,

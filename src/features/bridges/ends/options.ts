@@ -13,9 +13,17 @@ import {
   map,
   size,
 } from '../../../config/kinds.js';
-import { anyText, bridgeSecret, expression, orEmpty, signingSecret, template, texts } from '../file/field-kinds.js';
+import {
+  anyString,
+  bridgeSecret,
+  expression,
+  orEmpty,
+  signingSecret,
+  template,
+  stringList,
+} from '../file/field-kinds.js';
 
-const shortText = converted(anyText, (text) => {
+const shortText = converted(anyString, (text) => {
   if (utf8Length(text) <= 65_000) return text;
   throw new Error('give at most 65000 bytes');
 });
@@ -43,7 +51,7 @@ const willProperties = fields({
 
 const will = fields({
   /** The MQTT topic of the will. */
-  topic: anyText,
+  topic: anyString,
   /** The payload of the will. */
   payload: shortText,
   /** The QoS of the will. */
@@ -100,14 +108,14 @@ export const mqttSubscriptionFields = fields({
 
 const reading = {
   /** Kafka, RocketMQ and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
-  group: anyText,
+  group: anyString,
   /** Kafka, RocketMQ, Redis and JetStream: where a new group or consumer begins. */
   start: choice(['earliest', 'latest'], { defaultValue: 'earliest' }),
 };
 
 const mechanisms = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
 
-const mechanism = converted(anyText, (text) => {
+const mechanism = converted(anyString, (text) => {
   const found = mechanisms.find((name) => name === text.toUpperCase().replaceAll('_', '-'));
   if (found !== undefined) return found;
   throw new Error(`give one of ${mechanisms.join(', ')}`);
@@ -152,13 +160,13 @@ export const httpFields = fields({
   /** HTTP: how the body is compressed. */
   compression: choice(['none', 'gzip'], { defaultValue: 'none' }),
   /** HTTP: the path of a health endpoint that responds to GET. */
-  healthPath: anyText,
+  healthPath: anyString,
 });
 
 /** The fields of an item of `forwards` with `format: ndjson`. */
 export const ndjsonFields = fields({
   /** HTTP with `ndjson`: the field that gets the id of the message. */
-  idField: anyText,
+  idField: anyString,
 });
 
 /** The fields of an item of `forwards` with `format: elasticsearch`. */
@@ -178,7 +186,7 @@ export const influxFields = fields({
   /** HTTP with `influx`: an expression for the time of the point. @defaultValue the time of the message */
   time: expression,
   /** HTTP with `influx`: the fields that are written as integers. */
-  integers: texts,
+  integers: stringList,
   /** HTTP with `influx`: each value inside an object or array is also a field, such as `ENERGY.Power`. */
   paths: boolean({ defaultValue: true }),
 });
@@ -187,20 +195,20 @@ const each = fields({
   /** An expression for the object. */
   of: having(expression, { required: true, expected: 'an object, such as value.properties' }),
   /** The column for the name of a field. */
-  name: having(anyText, { defaultValue: 'name' }),
+  name: having(anyString, { defaultValue: 'name' }),
   /** The column for its value. */
-  value: having(anyText, { defaultValue: 'value' }),
+  value: having(anyString, { defaultValue: 'value' }),
 });
 
 const history = fields({
   /** The column with the id of the device. */
-  device: having(anyText, { required: true, expected: 'the column with the id of the device' }),
+  device: having(anyString, { required: true, expected: 'the column with the id of the device' }),
   /** The column with the product. */
-  product: anyText,
+  product: anyString,
   /** The column with the time. */
-  time: having(anyText, { required: true, expected: 'the column with the time' }),
+  time: having(anyString, { required: true, expected: 'the column with the time' }),
   /** A column with all properties as JSON. */
-  properties: anyText,
+  properties: anyString,
 });
 
 const scalarTypes = ['text', 'number', 'integer', 'boolean', 'time', 'json', 'bytes'] as const;
@@ -209,25 +217,25 @@ const columnType = choice([...scalarTypes, 'text-list', 'number-list', 'integer-
 /** The fields of an item of `forwards` in a PostgreSQL or MySQL bridge. */
 export const rowFields = fields({
   /** SQL: the name of the table, without quotes. */
-  table: anyText,
+  table: anyString,
   /** SQL: an expression for each column. */
   columns: map(expression),
   /** SQL: the column for the id of the message. */
-  idColumn: anyText,
+  idColumn: anyString,
   /** SQL: the column for the time of the message. */
-  timeColumn: anyText,
+  timeColumn: anyString,
   /** SQL: the column for the whole value. */
-  valueColumn: anyText,
+  valueColumn: anyString,
   /** SQL: writes one row for each field of an object. */
   each,
   /** SQL: the columns that identify a row to replace. @defaultValue rows are only added */
-  upsert: texts,
+  upsert: stringList,
   /**
    * SQL: the time column that `upsert` compares, so that it does not overwrite a newer row. With `false`, it always
    * overwrites.
    * @defaultValue `history.time`, or else `timeColumn`
    */
-  upsertTime: either([choice([false]), anyText], { expected: 'the name of a column, or false' }),
+  upsertTime: either([choice([false]), anyString], { expected: 'the name of a column, or false' }),
   /** SQL: creates the table if it is missing: `true`, or the type of each column. @defaultValue false */
   createTable: either([boolean(), map(columnType)], { expected: 'true, or the type of each column' }),
   /** SQL: makes this table readable as device history. */
@@ -250,7 +258,7 @@ export const redisForwardFields = fields({
   maxLength: count(),
 });
 
-const domain = converted(anyText, (text) => {
+const domain = converted(anyString, (text) => {
   if (/^[^\s.*>]+$/.test(text)) return text;
   throw new Error('give the name of a domain, without spaces, dots or wildcards');
 });
@@ -269,15 +277,15 @@ export const jetstreamFields = fields({
 /** The fields of an item of `subscription` in a JetStream bridge. */
 export const jetstreamSubscriptionFields = fields({
   /** JetStream: the stream. @defaultValue the one that has the subject */
-  stream: anyText,
+  stream: anyString,
   /** JetStream: the name of the durable consumer. @defaultValue made from the name of the bridge and the subject */
-  consumer: anyText,
+  consumer: anyString,
 });
 
 /** The fields of a RocketMQ bridge. */
 export const rocketmqFields = fields({
   /** RocketMQ: the namespace of the topics. */
-  namespace: anyText,
+  namespace: anyString,
 });
 
 /** The fields of an item of `forwards` in a RocketMQ bridge. */
@@ -296,7 +304,7 @@ export const rocketmqClassicForwardFields = fields({
    * RocketMQ via name servers: the names of the brokers across which keys are distributed.
    * @defaultValue those of an ordered topic, or all that were seen
    */
-  brokers: texts,
+  brokers: stringList,
   /**
    * RocketMQ via name servers: the messages of a key wait while its broker is down. With `false`, they go to another
    * broker.
@@ -307,11 +315,11 @@ export const rocketmqClassicForwardFields = fields({
 /** The fields of an item of `subscription` in a bridge to the name servers of RocketMQ. */
 export const rocketmqSubscriptionFields = fields({
   /** RocketMQ: the tags to read. @defaultValue all */
-  tags: texts,
+  tags: stringList,
 });
 
 /** The top-level fields of all built-in connectors, for editors and the reference. */
-export const endFields = fields({
+export const connectorFields = fields({
   ...mqttFields.shape,
   ...httpFields.shape,
   ...kafkaFields.shape,
@@ -320,7 +328,7 @@ export const endFields = fields({
 });
 
 /** The fields that the built-in connectors add to an item of `forwards`. */
-export const endForwardFields = fields({
+export const connectorForwardFields = fields({
   ...mqttRouteFields.shape,
   ...kafkaForwardFields.shape,
   ...ndjsonFields.shape,
@@ -332,7 +340,7 @@ export const endForwardFields = fields({
 });
 
 /** The fields that the built-in connectors add to an item of `subscription`. */
-export const endSubscriptionFields = fields({
+export const connectorSubscriptionFields = fields({
   ...mqttSubscriptionFields.shape,
   ...redisRouteFields.shape,
   ...jetstreamSubscriptionFields.shape,
@@ -343,14 +351,14 @@ export const endSubscriptionFields = fields({
  * The fields that a connector adds to a bridge, and to the items of `forwards` and `subscription`. A connector without
  * `subscription` only sends.
  */
-export interface EndGroups {
+export interface ConnectorFieldGroups {
   readonly top: readonly Group[];
   readonly forward: readonly Group[];
   readonly subscription?: readonly Group[];
 }
 
 /** The fields of each built-in connector by bridge type, for forms. */
-export const groupsOfEnds: Readonly<Record<string, EndGroups>> = {
+export const connectorFieldGroups: Readonly<Record<string, ConnectorFieldGroups>> = {
   mqtt: { top: [mqttFields], forward: [mqttRouteFields], subscription: [mqttSubscriptionFields] },
   kafka: { top: [kafkaFields], forward: [kafkaForwardFields], subscription: [] },
   http: { top: [httpFields], forward: [ndjsonFields, elasticsearchFields, influxFields] },

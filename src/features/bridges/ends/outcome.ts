@@ -27,10 +27,10 @@ export class Outcome {
   readonly #batch: readonly BridgeMessage[];
   readonly #refusals = new Map<number, Refusal>();
   /** Lanes in which a message has failed with `unclear` or `wait`. Their later messages are not sent. */
-  readonly #unclear = new Map<string, Refusal>();
+  readonly #blockedLanes = new Map<string, Refusal>();
   readonly #clock: Clock;
   /** Deadline for bisecting, which is half of the send timeout. */
-  readonly #searchEnd: MonotonicMs;
+  readonly #bisectDeadline: MonotonicMs;
   readonly #onRepeated: BridgeContext['onRepeated'];
   #hasStored = false;
 
@@ -41,7 +41,7 @@ export class Outcome {
     this.#batch = batch;
     this.#clock = clock;
     this.#onRepeated = onRepeated;
-    this.#searchEnd = after(clock.now(), sendTimeoutMs / 2);
+    this.#bisectDeadline = after(clock.now(), sendTimeoutMs / 2);
   }
 
   /** Converts each message. If a conversion throws, only that message is rejected. */
@@ -74,7 +74,7 @@ export class Outcome {
   fail(items: readonly Item<unknown>[], refusal: Refusal): void {
     for (const { index, message } of items) {
       this.#refusals.set(index, refusal);
-      if (refusal.kind === 'unclear' || refusal.kind === 'wait') this.#unclear.set(laneOf(message), refusal);
+      if (refusal.kind === 'unclear' || refusal.kind === 'wait') this.#blockedLanes.set(laneOf(message), refusal);
     }
   }
 
@@ -83,15 +83,15 @@ export class Outcome {
    * it as failed too.
    */
   isBlocked({ message }: Item<unknown>): boolean {
-    return this.#unclear.size > 0 && this.#unclear.has(laneOf(message));
+    return this.#blockedLanes.size > 0 && this.#blockedLanes.has(laneOf(message));
   }
 
   /** Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found. */
   async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
-    const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
+    const items = this.#blockedLanes.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
     if (items.length === 0) return;
     // A batch that needs many requests would miss its deadline on every retry.
-    if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {
+    if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#bisectDeadline) {
       this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
       return;
     }
@@ -103,7 +103,7 @@ export class Outcome {
 
   /** Bisects items that the server has already rejected together. */
   async split<Data>(items: readonly Item<Data>[], refusal: Refusal, attempt: Attempt<Data>): Promise<void> {
-    if (items.length === 1 || comesAgain(refusal)) {
+    if (items.length === 1 || isRetryable(refusal)) {
       this.fail(items, refusal);
       return;
     }
@@ -122,7 +122,7 @@ export class Outcome {
     return this.#batch.flatMap((message, index) => {
       const lane = laneOf(message);
       const refusal = this.#refusals.get(index) ?? waiting.get(lane);
-      if (refusal !== undefined && comesAgain(refusal)) waiting.set(lane, refusal);
+      if (refusal !== undefined && isRetryable(refusal)) waiting.set(lane, refusal);
       return refusal === undefined ? [] : [{ index, ...refusal }];
     });
   }
@@ -137,7 +137,7 @@ function laneOf({ route, topic, key }: BridgeMessage): string {
   return JSON.stringify([route, topic, key]);
 }
 
-function comesAgain({ kind }: Refusal): boolean {
+function isRetryable({ kind }: Refusal): boolean {
   return kind === 'retry' || kind === 'unclear' || kind === 'wait';
 }
 

@@ -14,7 +14,7 @@ export interface ExactTime {
 }
 
 /** ISO 8601 with or without separators, and the form of PostgreSQL. */
-const timeText =
+const isoTimePattern =
   /^(\d{4})-?(\d\d)-?(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)? ?(?:Z|UTC|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?)?$/i;
 /**
  * Matches `yyyyMMddHHmmss`, optionally with milliseconds. As an epoch timestamp, such a number would be after the year 2500.
@@ -35,14 +35,15 @@ export function readTime(value: unknown): ExactTime {
 }
 
 function findTime(value: unknown): ExactTime | undefined {
-  if (typeof value === 'string') return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? findCount(value) : findText(value);
+  if (typeof value === 'string')
+    return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? parseDigits(value) : parseIsoTime(value);
   if (!isTimeValue(value)) return undefined;
   const count = Number(value);
   // Read times before 1970 and from 1973 on as milliseconds, because they can be a date of birth. Numbers in between
   // are seconds, or come from a clock that was never set.
   const isEarly = count < 0 || (count >= 1e11 && count < 1e12);
   if (typeof value === 'object' || isEarly) return { ms: Math.floor(count), ns: 0 };
-  return typeof value === 'bigint' ? findCount(String(value)) : findNumber(count);
+  return typeof value === 'bigint' ? parseDigits(String(value)) : findNumber(count);
 }
 
 function findNumber(count: number): ExactTime | undefined {
@@ -50,13 +51,13 @@ function findNumber(count: number): ExactTime | undefined {
   if (Number.isInteger(count) && count >= 1e12 && count < 1e13) return { ms: count, ns: 0 };
   if (findEpochMs(count) === undefined) return undefined;
   // A double cannot hold all digits of nanoseconds and can be slightly below its microsecond, so round to that.
-  if (count >= 1e18) return findCount(String(((BigInt(count) + 500n) / 1000n) * 1000n));
-  return findCount(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
+  if (count >= 1e18) return parseDigits(String(((BigInt(count) + 500n) / 1000n) * 1000n));
+  return parseDigits(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
 }
 
-function findCount(text: string): ExactTime | undefined {
+function parseDigits(text: string): ExactTime | undefined {
   const [, day, clock, ms, part = '0'] = timeDigits.exec(text) ?? [];
-  if (day !== undefined) return findText(`${day}T${clock}.${ms ?? part}`);
+  if (day !== undefined) return parseIsoTime(`${day}T${clock}.${ms ?? part}`);
   if (findEpochMs(Number(text)) === undefined) return undefined;
   const [whole = '', fraction = ''] = text.split('.');
   // Pad to nanoseconds, which have 19 or 20 digits. Each unit has three digits more than the previous one.
@@ -65,9 +66,9 @@ function findCount(text: string): ExactTime | undefined {
   return { ms: Number(digits.slice(0, -6)), ns: Number(digits.slice(-6)) };
 }
 
-function findText(text: string): ExactTime | undefined {
+function parseIsoTime(text: string): ExactTime | undefined {
   const [, year, month, day, hour, minute, second = '00', given = '', sign, hours = 0, minutes = 0] =
-    timeText.exec(text) ?? [];
+    isoTimePattern.exec(text) ?? [];
   const fraction = given.padEnd(9, '0');
   const localMs = findIsoTimeMs(
     year === undefined ? text : `${year}-${month}-${day}T${hour}:${minute}:${second}.${fraction}`,

@@ -14,7 +14,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { firstHost, headersOf, requireOneHost, requireText, routeOf, toBuffer } from './clients.js';
+import { firstHost, headersOf, requireOneHost, requireString, routeOf, toBuffer } from './clients.js';
 import { Outcome } from './outcome.js';
 import { take } from '../file/fields.js';
 import { redisFields, redisForwardFields, redisRouteFields } from './options.js';
@@ -46,7 +46,7 @@ const abandonedMs = 60_000;
 const waitingBytesMax = 32 * 1024 * 1024;
 
 /** Writes to streams and channels of Redis or Valkey, and reads from them. */
-export const redisEnd: BridgeEnd = {
+export const redisConnector: BridgeEnd = {
   async configure(plan) {
     const settings = readSettings(plan);
     const redis = await loadPeer('redis', 'this bridge');
@@ -69,7 +69,7 @@ function readSettings(plan: BridgePlan): RedisSettings {
       .map(({ mode, maxLength }) => ({ isChannel: mode === 'channel', lengthMax: maxLength })),
     subscriptions: subscriptions.map((item) => ({
       isChannel: take(item, redisRouteFields).mode === 'channel',
-      name: requireText(item, 'remoteTopic', 'give the key of a stream, or a pattern of channels'),
+      name: requireString(item, 'remoteTopic', 'give the key of a stream, or a pattern of channels'),
     })),
   };
 }
@@ -114,7 +114,7 @@ class RedisLink {
     }
   }
 
-  readonly #lose = (error: unknown): void => {
+  readonly #onLost = (error: unknown): void => {
     if (!this.#closed.signal.aborted) this.#context.onLost(error);
   };
 
@@ -138,7 +138,7 @@ class RedisLink {
       ...(username === undefined ? {} : { username }),
       ...(password === undefined ? {} : { password }),
     });
-    client.on('error', this.#lose);
+    client.on('error', this.#onLost);
     await client.connect();
     await client.ping();
     const options = { typeMapping: { [this.#redis.RESP_TYPES.BLOB_STRING]: Buffer } };
@@ -194,7 +194,7 @@ class RedisLink {
         this.#connect(),
         'no connection',
       );
-      this.#watch(client);
+      this.#schedulePing(client);
       if (isChannel) {
         await client.subscribe(name, (payload, channel) =>
           this.#take({ route, topic: channel.toString(), payload }, deliver),
@@ -204,7 +204,7 @@ class RedisLink {
       await client.run('XGROUP', 'CREATE', name, group, start, 'MKSTREAM').catch((error: unknown) => {
         if (!errorText(error).startsWith('BUSYGROUP')) throw error;
       });
-      this.#readStream(client, name, deliver).catch(this.#lose);
+      this.#readStream(client, name, deliver).catch(this.#onLost);
     }
   }
 
@@ -215,20 +215,21 @@ class RedisLink {
   }
 
   /** Pings the server periodically. Otherwise a hung server is indistinguishable from one without messages. */
-  #watch(client: Client): void {
+  #schedulePing(client: Client): void {
     const { clock, sendTimeoutMs } = this.#context;
     clock.setTimer(after(clock.now(), pingPeriodMs), () => {
       if (this.#closed.signal.aborted) return;
-      within(clock, 1000 + sendTimeoutMs, client.run('PING')).then(() => this.#watch(client), this.#lose);
+      within(clock, 1000 + sendTimeoutMs, client.run('PING')).then(() => this.#schedulePing(client), this.#onLost);
     });
   }
 
   #take(message: ReceivedMessage, deliver: Deliver): void {
     const bytes = message.payload.length + 200;
     this.#waitingBytes += bytes;
-    if (this.#waitingBytes <= waitingBytesMax) deliver([message]).then(() => (this.#waitingBytes -= bytes), this.#lose);
+    if (this.#waitingBytes <= waitingBytesMax)
+      deliver([message]).then(() => (this.#waitingBytes -= bytes), this.#onLost);
     else {
-      this.#lose(
+      this.#onLost(
         new ClusterError('overflow', 'messages of a Redis channel were lost because they came too fast: use a stream'),
       );
     }
@@ -270,13 +271,13 @@ class RedisLink {
         position = claimed.length > 0 ? '0' : '>';
         continue;
       }
-      const kept = entries.filter(([, fields]) => fields !== null);
-      if (kept.length < entries.length) {
+      const existing = entries.filter(([, fields]) => fields !== null);
+      if (existing.length < entries.length) {
         this.#context.logger.warn(
-          `Redis deleted ${entries.length - kept.length} entries of ${stream} before they were confirmed`,
+          `Redis deleted ${entries.length - existing.length} entries of ${stream} before they were confirmed`,
         );
       }
-      await deliver(kept.flatMap((entry) => routes.map((route) => toMessage(route, stream, entry))));
+      await deliver(existing.flatMap((entry) => routes.map((route) => toMessage(route, stream, entry))));
       await client.run('XACK', stream, group, ...entries.map(([id]) => id));
     }
   }
@@ -287,9 +288,9 @@ function toMessage(route: number, topic: string, [entryId, list]: Entry): Receiv
   const fields = new Map(list?.flatMap((value, at) => (at % 2 === 0 ? [] : [[String(list[at - 1]), value] as const])));
   const payload = fields.get('payload');
   fields.delete('payload');
-  const texts = Object.fromEntries(Array.from(fields, ([name, value]) => [name, value.toString()]));
+  const strings = Object.fromEntries(Array.from(fields, ([name, value]) => [name, value.toString()]));
   const id = `${topic}-${entryId.toString()}`;
-  if (payload === undefined) return { route, topic, id, payload: Buffer.from(JSON.stringify(texts)) };
-  const { key, ...headers } = texts;
+  if (payload === undefined) return { route, topic, id, payload: Buffer.from(JSON.stringify(strings)) };
+  const { key, ...headers } = strings;
   return { route, topic, id, payload, headers, ...(key === undefined ? {} : { key }) };
 }

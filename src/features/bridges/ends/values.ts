@@ -23,21 +23,21 @@ export function isTimeValue(value: unknown): boolean {
 }
 
 /** Formats a time as ISO 8601, in UTC. */
-export function timeToText(timeMs: number): string {
+export function timeToIsoString(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }
 
 /**
  * Converts a value to a string. A string is unchanged, a date becomes ISO 8601, and other values are written as JSON.
  */
-export function valueToText(value: unknown): string {
+export function valueToString(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
-  return isTimeValue(value) ? timeToText(Number(value)) : toJson(value);
+  return isTimeValue(value) ? timeToIsoString(Number(value)) : toJson(value);
 }
 
-/** Like `valueToText`, with pauses, for a large value. */
-export function* longValueToText(value: unknown): Sliced<string> {
+/** Like `valueToString`, with pauses, for a large value. */
+export function* longValueToString(value: unknown): Sliced<string> {
   return typeof value === 'string' ? value : yield* toJsonInSlices(value);
 }
 
@@ -48,7 +48,7 @@ export const charactersPerSlice = 131_072;
 export const charactersPerPart = 32;
 
 /** Escapes a long string in chunks. `escape` MUST treat each character independently. */
-export function* escapeInSlices(text: string, escape: (piece: string) => string): Sliced<string> {
+export function* escapeInSlices(text: string, escape: (chunk: string) => string): Sliced<string> {
   let escaped = '';
   for (let from = 0; from < text.length; from += charactersPerSlice) {
     yield;

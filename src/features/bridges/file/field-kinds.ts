@@ -13,20 +13,20 @@ import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { SecretRedactor } from './secret-redactor.js';
 
 /** A compiled expression or template. */
-export type OfEvent<Value> = (event: BusEvent) => Value;
+export type EventFunction<Value> = (event: BusEvent) => Value;
 
 /** A compiled expression. `inSlices` computes the same result in time slices, and is much slower for a small value. */
-export type Expression = OfEvent<unknown> & { readonly inSlices: OfEvent<Sliced<unknown>> };
+export type Expression = EventFunction<unknown> & { readonly inSlices: EventFunction<Sliced<unknown>> };
 
 /** Reads the current value of a secret. */
-export type ReadText = () => Promise<string>;
+export type SecretReader = () => Promise<string>;
 
 /** Compiler for the rule language. Each method throws if its source is invalid. */
 export interface Language {
   expression(text: string): Expression;
-  condition(text: string): OfEvent<boolean>;
-  text(text: string): OfEvent<string>;
-  topic(text: string): OfEvent<string>;
+  condition(text: string): EventFunction<boolean>;
+  text(text: string): EventFunction<string>;
+  topic(text: string): EventFunction<string>;
 }
 
 /** The compiler and the secrets that are used to parse one group of fields. */
@@ -43,10 +43,10 @@ function toolsOf({ options }: ReadContext): GroupTools {
 }
 
 /** A string that may be empty. */
-export const anyText = text({ min: 0, expected: 'a string, in quotes if it begins with a brace' });
+export const anyString = text({ min: 0, expected: 'a string, in quotes if it begins with a brace' });
 
 /** One string, or a list of strings. */
-export const texts = list(anyText, { single: true });
+export const stringList = list(anyString, { single: true });
 
 /** Lets a map entry have no value after its colon. The missing value is replaced by the string `empty`. */
 export function orEmpty<F extends Field>(field: F, empty = ''): F {
@@ -55,13 +55,13 @@ export function orEmpty<F extends Field>(field: F, empty = ''): F {
 
 /** An expression of the rule language, or an object of expressions. */
 export const expression: Field<unknown, Expression, 'optional'> = converted(
-  either([anyText, map(lazy(() => orEmpty(expression, 'null')))], { expected: 'an expression' }),
+  either([anyString, map(lazy(() => orEmpty(expression, 'null')))], { expected: 'an expression' }),
   (given, reading) =>
     isRecord(given) ? joinFields(Object.entries(given)) : toolsOf(reading).language.expression(given),
 );
 
 function joinFields(parts: readonly (readonly [name: string, read: Expression])[]): Expression {
-  const run: OfEvent<unknown> = (event) => Object.fromEntries(parts.map(([name, read]) => [name, read(event)]));
+  const run: EventFunction<unknown> = (event) => Object.fromEntries(parts.map(([name, read]) => [name, read(event)]));
   function* inSlices(event: BusEvent): Sliced<unknown> {
     const results: [string, unknown][] = [];
     for (const [name, read] of parts) results.push([name, yield* read.inSlices(event)]);
@@ -71,21 +71,21 @@ function joinFields(parts: readonly (readonly [name: string, read: Expression])[
 }
 
 /** A boolean expression. */
-export const condition = converted(anyText, (given, reading) => toolsOf(reading).language.condition(given));
+export const condition = converted(anyString, (given, reading) => toolsOf(reading).language.condition(given));
 
 /** A string template with `{expressions}`. */
-export const template = converted(anyText, (given, reading): OfEvent<string> =>
+export const template = converted(anyString, (given, reading): EventFunction<string> =>
   /[{}]/.test(given) ? toolsOf(reading).language.text(given) : () => given,
 );
 
 /** A template for a bus topic, with `{expressions}`. */
-export const topicTemplate = converted(anyText, (given, reading) => toolsOf(reading).language.topic(given));
+export const topicTemplate = converted(anyString, (given, reading) => toolsOf(reading).language.topic(given));
 
 /**
  * Returns a function that resolves the secret. Throws immediately if the bridge may not read one of its variables or
  * files.
  */
-function toReader(parts: LateSecret, reading: ReadContext): ReadText {
+function toReader(parts: LateSecret, reading: ReadContext): SecretReader {
   const { secrets } = toolsOf(reading);
   for (const part of parts) if (typeof part !== 'string') secrets.source(part.source, part.name);
   // For backward compatibility, `{ env: NAME }` accepts an empty variable.
@@ -96,16 +96,16 @@ function toReader(parts: LateSecret, reading: ReadContext): ReadText {
 const expected = 'a string, { env: NAME } or { file: PATH }';
 
 /** Like `bridgeSecret`, but the value is not redacted. */
-export const lateText = converted(lateSecret({ expected }), toReader);
+export const lateString = converted(lateSecret({ expected }), toReader);
 
 /** A secret that is read on every connect, and is then redacted from error messages. */
-export const bridgeSecret = converted(lateText, (read, reading): ReadText => {
+export const bridgeSecret = converted(lateString, (read, reading): SecretReader => {
   const { secrets } = toolsOf(reading);
   return async () => secrets.register(await read());
 });
 
 /** A signing key. A key from `!file` keeps its trailing line break, because receivers verify with the whole file. */
-export const signingSecret = converted(bridgeSecret, (read, reading): ReadText => {
+export const signingSecret = converted(bridgeSecret, (read, reading): SecretReader => {
   if (findFileName(reading) === undefined) return read;
   const whole = String(reading.value);
   // `read` is called only to register the key for redaction.
@@ -113,4 +113,4 @@ export const signingSecret = converted(bridgeSecret, (read, reading): ReadText =
 });
 
 /** The path of a file on the node. The file is read on every connect. */
-export const nodeFile = converted(anyText, (name, reading) => toolsOf(reading).secrets.source('file', name));
+export const nodeFile = converted(anyString, (name, reading) => toolsOf(reading).secrets.source('file', name));

@@ -19,14 +19,14 @@ import { findNumber } from '../../../config/read-leaf.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import type { BridgeSettings } from '../api/bridge.js';
 import {
-  anyText,
+  anyString,
   bridgeSecret,
   expression,
   type Language,
-  type OfEvent,
-  type ReadText,
+  type EventFunction,
+  type SecretReader,
   template,
-  texts,
+  stringList,
   toolsByOptions,
 } from './field-kinds.js';
 import type { SecretRedactor } from './secret-redactor.js';
@@ -60,7 +60,7 @@ export class Fields implements BridgeSettings {
   readonly #typed: unknown;
   readonly #file: FileReading;
   /** Names that callers have requested. The error for an unknown field lists them. */
-  readonly #asked = new Set<string>();
+  readonly #knownNames = new Set<string>();
   /** Keys that were read, as the file spells them. */
   readonly #used = new Set<string>();
   readonly #groups = new Map<string, Fields>();
@@ -81,7 +81,7 @@ export class Fields implements BridgeSettings {
     const own = Object.entries(this.#values).filter(([key]) => findField(group.shape, key, options) !== undefined);
     for (const [key] of own) this.#used.add(key);
     for (const [name, field] of Object.entries(group.shape)) {
-      if (field.traits.isOld !== true) this.#asked.add(unitNameOf(group.shape, name, field) ?? name);
+      if (field.traits.isOld !== true) this.#knownNames.add(unitNameOf(group.shape, name, field) ?? name);
     }
     const { captures } = this;
     toolsByOptions.set(options, {
@@ -93,8 +93,8 @@ export class Fields implements BridgeSettings {
     try {
       return read(group, Object.fromEntries(own), options);
     } catch (error) {
-      const faults = readField(error, 'details');
-      throw Array.isArray(faults) ? this.#refuse(withoutCode(errorText(error)), faults) : error;
+      const errors = readField(error, 'details');
+      throw Array.isArray(errors) ? this.#createError(withoutCode(errorText(error)), errors) : error;
     }
   }
 
@@ -103,7 +103,7 @@ export class Fields implements BridgeSettings {
     { shape }: Group<S>,
     name: Name,
   ): Resolved<S[Name]> | undefined {
-    return this.#one<S[Name]>(name, shape[name]);
+    return this.#readOne<S[Name]>(name, shape[name]);
   }
 
   names(): readonly string[] {
@@ -119,40 +119,40 @@ export class Fields implements BridgeSettings {
   }
 
   text(name: string): string | undefined {
-    return this.#one(name, anyText);
+    return this.#readOne(name, anyString);
   }
 
   texts(name: string): readonly string[] | undefined {
-    return this.#one(name, texts);
+    return this.#readOne(name, stringList);
   }
 
   word<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
-    return this.#one(name, choice(words));
+    return this.#readOne(name, choice(words));
   }
 
   integer(name: string, min: number, max: number): number | undefined {
-    return this.#one(name, count({ min, max }));
+    return this.#readOne(name, count({ min, max }));
   }
 
   flag(name: string): boolean | undefined {
-    return this.#one(name, boolean());
+    return this.#readOne(name, boolean());
   }
 
   duration(name: string, unitMs = 1): number | undefined {
     const bare = findNumber(this.text(name)) ?? -1;
-    return bare < 0 ? this.#one(name, duration({ min: 0 })) : Math.round(bare * unitMs);
+    return bare < 0 ? this.#readOne(name, duration({ min: 0 })) : Math.round(bare * unitMs);
   }
 
-  secret(name: string): ReadText | undefined {
-    return this.#one(name, bridgeSecret);
+  secret(name: string): SecretReader | undefined {
+    return this.#readOne(name, bridgeSecret);
   }
 
-  expression(name: string): OfEvent<unknown> | undefined {
-    return this.#one(name, expression);
+  expression(name: string): EventFunction<unknown> | undefined {
+    return this.#readOne(name, expression);
   }
 
-  template(name: string): OfEvent<string> | undefined {
-    return this.#one(name, template);
+  template(name: string): EventFunction<string> | undefined {
+    return this.#readOne(name, template);
   }
 
   group(name: string): Fields | undefined {
@@ -172,17 +172,17 @@ export class Fields implements BridgeSettings {
     });
   }
 
-  fault(name: string, todo: string): Error {
+  fault(name: string, hint: string): Error {
     const key = this.#findKey(name);
-    const message = `${pathToText([...this.#path, key])}: ${todo}`;
-    return this.#refuse(message, [{ path: [key], about: 'name', message }]);
+    const message = `${pathToText([...this.#path, key])}: ${hint}`;
+    return this.#createError(message, [{ path: [key], about: 'name', message }]);
   }
 
   /** Throws if this group or a nested one has a field that was never read. */
   checkAllRead(): void {
     const unknown = this.names().find((name) => !this.#used.has(name));
     if (unknown !== undefined) {
-      throw this.fault(unknown, `this field is not used here; known are ${[...this.#asked].join(', ')}`);
+      throw this.fault(unknown, `this field is not used here; known are ${[...this.#knownNames].join(', ')}`);
     }
     for (const group of this.#groups.values()) group.checkAllRead();
   }
@@ -191,8 +191,8 @@ export class Fields implements BridgeSettings {
    * Parses one field in isolation from its siblings, because names of headers and columns may differ only in letter
    * case.
    */
-  #one<F extends Field>(name: string, field: F): Resolved<F> | undefined;
-  #one(name: string, field: Field): unknown {
+  #readOne<F extends Field>(name: string, field: F): Resolved<F> | undefined;
+  #readOne(name: string, field: Field): unknown {
     const key = this.#use(name);
     const values = Object.hasOwn(this.#values, key) ? { [key]: this.#values[key] } : {};
     const one = new Fields(this.#path, values, this.#typed, this.#file);
@@ -202,7 +202,7 @@ export class Fields implements BridgeSettings {
 
   #use(name: string): string {
     const key = this.#findKey(name);
-    this.#asked.add(name);
+    this.#knownNames.add(name);
     this.#used.add(key);
     return key;
   }
@@ -223,8 +223,8 @@ export class Fields implements BridgeSettings {
    * Builds the `invalid-options` error. Paths are made relative to the root of the file, so that the YAML reader can
    * locate them.
    */
-  #refuse(message: string, faults: readonly FieldError[]): ClusterError {
-    const details = faults.map(({ path, ...rest }) => ({ ...rest, path: [...this.#path, ...path] }));
+  #createError(message: string, errors: readonly FieldError[]): ClusterError {
+    const details = errors.map(({ path, ...rest }) => ({ ...rest, path: [...this.#path, ...path] }));
     return new ClusterError('invalid-options', message, { details });
   }
 }

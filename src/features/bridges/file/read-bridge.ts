@@ -3,7 +3,7 @@ import type { FailoverRules } from '../machine/failover.js';
 import type { SendRules } from '../machine/send-window.js';
 import type { BridgeConnector, BridgeEnd } from '../api/bridge.js';
 import type { StreamDefinition } from '../../../state/streams/api.js';
-import type { EndState } from '../end-state.js';
+import type { ConnectorState } from '../end-state.js';
 import { deliveryFields } from '../options.js';
 import { Fields, type FieldTools } from './fields.js';
 import { type Forward, readForward, readSubscription, type Route } from './read-routes.js';
@@ -12,7 +12,7 @@ import type { SecretRedactor } from './secret-redactor.js';
 import type { ReadOptions } from '../../../config/field.js';
 
 /** Describes how to select and load a connector. */
-export interface EndEntry {
+export interface ConnectorEntry {
   /** URL schemes without TLS that select this connector. Those with TLS are in `tlsSchemes`. */
   readonly schemes: readonly string[];
   readonly tlsSchemes: readonly string[];
@@ -50,7 +50,7 @@ export interface BridgeFile extends BridgeRules {
   readonly connector: BridgeConnector;
   readonly secrets: SecretRedactor;
   /** Connector state that is stored with the queue. Only set for a bridge that a feature runs internally. */
-  readonly endState?: EndState;
+  readonly endState?: ConnectorState;
 }
 
 /** The unparsed definition of a bridge. */
@@ -71,7 +71,7 @@ export interface BridgeSource extends Pick<ReadOptions, 'keepsPlaceholders'> {
  */
 export async function readBridge(
   { name, fields, texts, keepsPlaceholders, warn }: BridgeSource,
-  ends: ReadonlyMap<string, EndEntry>,
+  connectors: ReadonlyMap<string, ConnectorEntry>,
   tools: FieldTools,
 ): Promise<BridgeFile> {
   if (!/^\w[\w-]{0,63}$/.test(name)) throw optionError('name', 'give 1 to 64 letters, digits, "_" or "-"', name);
@@ -82,13 +82,19 @@ export async function readBridge(
       : { from: 'file', keepsPlaceholders, variablePrefix: 'BRIDGE_', ...withoutUndefined({ warn }) };
   const top = new Fields([], fields, texts, { ...tools, options });
   const servers = readServers(top, secrets);
-  const [type, entry] = chooseEnd(top, servers, ends);
+  const [type, entry] = chooseConnector(top, servers, connectors);
   const items = { forwards: top.groups('forwards', 'from'), subscriptions: top.groups('subscription', 'remoteTopic') };
   const forwards = items.forwards.map((item) => readForward(item, type));
   const subscriptions = items.subscriptions.map((item) => readSubscription(item, type));
   const rules = readRules(top);
-  const end = await entry.load();
-  const connector = await end.configure({ name, type, settings: top, urls: servers.map(({ url }) => url), ...items });
+  const connectorType = await entry.load();
+  const connector = await connectorType.configure({
+    name,
+    type,
+    settings: top,
+    urls: servers.map(({ url }) => url),
+    ...items,
+  });
   top.checkAllRead();
   if (forwards.length + subscriptions.length === 0) {
     throw top.fault('forwards', 'give at least one forward or subscription');
@@ -98,20 +104,20 @@ export async function readBridge(
   return { ...rules, name, type, servers, place, tlsSchemes, forwards, subscriptions, connector, secrets };
 }
 
-function chooseEnd(
+function chooseConnector(
   top: Fields,
   servers: readonly ServerEntry[],
-  ends: ReadonlyMap<string, EndEntry>,
-): readonly [string, EndEntry] {
-  const type = top.word('type', [...ends.keys()]);
-  const candidates = [...ends].filter(([name]) => type === undefined || name === type);
+  connectors: ReadonlyMap<string, ConnectorEntry>,
+): readonly [string, ConnectorEntry] {
+  const type = top.word('type', [...connectors.keys()]);
+  const candidates = [...connectors].filter(([name]) => type === undefined || name === type);
   const found = candidates.find(([, entry]) => servers.every(({ scheme }) => schemesOf(entry).includes(scheme)));
   if (found !== undefined) return found;
   const known = candidates.map(([name, entry]) => `${name} (${schemesOf(entry).join(', ')})`);
   throw top.fault('server', `all addresses must have a scheme of one type: ${known.join('; ')}`);
 }
 
-function schemesOf({ schemes, tlsSchemes }: EndEntry): readonly string[] {
+function schemesOf({ schemes, tlsSchemes }: ConnectorEntry): readonly string[] {
   return [...schemes, ...tlsSchemes];
 }
 

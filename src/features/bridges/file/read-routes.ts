@@ -6,18 +6,18 @@ import { isUtf8 } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
-import { type RouteTexts, textsToTraits } from '../machine/route-traits.js';
-import type { Expression, OfEvent } from './field-kinds.js';
+import { type RouteStrings, stringsToTraits } from '../machine/route-traits.js';
+import type { Expression, EventFunction } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import { fields as declare } from '../../../config/kinds.js';
 
 /** A parsed item of `subscription`, and the base type of a forward. */
 export interface Route {
   readonly decode: ((bytes: Uint8Array) => unknown) | undefined;
-  readonly where: OfEvent<boolean> | undefined;
+  readonly where: EventFunction<boolean> | undefined;
   readonly value: Expression | undefined;
   /** Computes the destination topic: the remote topic for a forward, the bus topic for a subscription. */
-  readonly topic: OfEvent<string>;
+  readonly topic: EventFunction<string>;
   /** Fingerprint by which stored messages find this route after the bridge is edited. See route-traits.ts. */
   readonly traits: string;
 }
@@ -25,21 +25,21 @@ export interface Route {
 /** A parsed item of `forwards`. Without patterns, it takes only messages that are sent directly to the bridge. */
 export interface Forward extends Route {
   readonly patterns: readonly TopicPattern[];
-  readonly key: OfEvent<unknown> | undefined;
-  readonly headers: readonly (readonly [string, OfEvent<string>])[];
+  readonly key: EventFunction<unknown> | undefined;
+  readonly headers: readonly (readonly [string, EventFunction<string>])[];
   /** True if the remote topic and the key depend only on the topic of the event. */
   readonly isFixedByTopic: boolean;
   /** True if `where` uses `nowMs`, so that evaluating it again can give a different result. */
   readonly asksTime: boolean;
 }
 
-type FieldGroups = ReadonlyMap<string, keyof RouteTexts>;
+type FieldGroups = ReadonlyMap<string, keyof RouteStrings>;
 
 const forwardGroups = groupFields(['remotetopic', 'prefix', 'suffix', 'table'], ['from', 'localtopic']);
 const subscriptionGroups = groupFields(['remotetopic'], ['to', 'localtopic', 'prefix', 'suffix']);
 
 function groupFields(remote: readonly string[], local: readonly string[]): FieldGroups {
-  return new Map<string, keyof RouteTexts>([
+  return new Map<string, keyof RouteStrings>([
     ...remote.map((name) => [name, 'remote'] as const),
     ...local.map((name) => [name, 'local'] as const),
     ['where', 'where'],
@@ -47,28 +47,28 @@ function groupFields(remote: readonly string[], local: readonly string[]): Field
 }
 
 function readTraits(fields: Fields, groups: FieldGroups): string {
-  const texts = { remote: '', local: '', where: '', rest: '' };
-  for (const [name, text] of fields.describe()) texts[groups.get(name) ?? 'rest'] += `${name}=${text};`;
-  return textsToTraits(texts);
+  const sources = { remote: '', local: '', where: '', rest: '' };
+  for (const [name, text] of fields.describe()) sources[groups.get(name) ?? 'rest'] += `${name}=${text};`;
+  return stringsToTraits(sources);
 }
 
 /** Parses an item of `forwards`. */
 export function readForward(fields: Fields, type: string): Forward {
   const filter = fields.takeOne(forwardFields, 'localTopic');
   const from = filter === undefined ? (fields.takeOne(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
-  const patterns = checked(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
+  const patterns = withFieldError(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
   const [names = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
   fields.captures = [...names.filter((name) => others.every((other) => other.includes(name))), 'messageId'];
-  const own: OfEvent<string> = ({ topic }) =>
+  const defaultTopic: EventFunction<string> = ({ topic }) =>
     (type === 'mqtt' || filter !== undefined ? findMqttTopic(topic) : undefined) ?? topic.slice(1);
-  const texts = `${fields.text('key') ?? ''} ${fields.text('remoteTopic') ?? ''}`;
+  const sources = `${fields.text('key') ?? ''} ${fields.text('remoteTopic') ?? ''}`;
   return {
     ...readValueFields(fields, false),
     patterns,
-    topic: readTopic(fields, 'remoteTopic', filter, own),
+    topic: readTopic(fields, 'remoteTopic', filter, defaultTopic),
     key: fields.takeOne(forwardFields, 'key'),
     headers: Object.entries(fields.takeOne(forwardFields, 'headers') ?? {}),
-    isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(texts),
+    isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(sources),
     asksTime: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
     traits: readTraits(fields, forwardGroups),
   };
@@ -92,10 +92,10 @@ export function readSubscription(fields: Fields, type: string): Route {
   };
 }
 
-function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'topic' | 'traits'> {
+function readValueFields(fields: Fields, needsDecodedValue: boolean): Omit<Route, 'topic' | 'traits'> {
   const { where, value, decode } = fields.take(valueFields);
-  const usual = wantsValues || where !== undefined || value !== undefined ? 'auto' : 'bytes';
-  return { where, value, decode: decoders[decode ?? usual] };
+  const defaultDecoder = needsDecodedValue || where !== undefined || value !== undefined ? 'auto' : 'bytes';
+  return { where, value, decode: decoders[decode ?? defaultDecoder] };
 }
 
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
@@ -121,7 +121,7 @@ function decodeAny(bytes: Uint8Array): unknown {
 }
 
 /** Runs `convert`, and turns an exception into an error about the field `name`. */
-function checked<Value>(fields: Fields, name: string, convert: () => Value): Value {
+function withFieldError<Value>(fields: Fields, name: string, convert: () => Value): Value {
   try {
     return convert();
   } catch (error) {
@@ -129,14 +129,19 @@ function checked<Value>(fields: Fields, name: string, convert: () => Value): Val
   }
 }
 
-function readTopic(fields: Fields, name: string, filter: string | undefined, own: OfEvent<string>): OfEvent<string> {
+function readTopic(
+  fields: Fields,
+  name: string,
+  filter: string | undefined,
+  defaultTopic: EventFunction<string>,
+): EventFunction<string> {
   const text = fields.text(name) ?? '';
   const { prefix = '', suffix = '' } = fields.take(affixFields);
   const remap = /(?:^|\/)[+#](?:\/|$)/.test(text)
-    ? checked(fields, name, () => createRemap(filter ?? '#', text))
+    ? withFieldError(fields, name, () => createRemap(filter ?? '#', text))
     : undefined;
-  if (remap !== undefined) return (event) => prefix + remap(own(event)) + suffix;
-  const middle = text === '' ? own : (fields.template(name) ?? own);
+  if (remap !== undefined) return (event) => prefix + remap(defaultTopic(event)) + suffix;
+  const middle = text === '' ? defaultTopic : (fields.template(name) ?? defaultTopic);
   return (event) => prefix + middle(event) + suffix;
 }
 
@@ -146,7 +151,7 @@ function readTopic(fields: Fields, name: string, filter: string | undefined, own
  */
 function createRemap(filter: string, target: string): (topic: string) => string {
   const unused = filter.split('/');
-  const pieces = target.split('/').map((level): ((levels: readonly string[]) => readonly string[]) => {
+  const levelMappers = target.split('/').map((level): ((levels: readonly string[]) => readonly string[]) => {
     if (level !== '+' && level !== '#') return () => [level];
     const at = unused.indexOf(level);
     if (at < 0) throw new Error(`the topic on the other side has no ${level} to fill this one`);
@@ -155,7 +160,7 @@ function createRemap(filter: string, target: string): (topic: string) => string 
   });
   return (topic) => {
     const levels = topic.split('/');
-    return pieces.flatMap((piece) => piece(levels)).join('/');
+    return levelMappers.flatMap((mapLevel) => mapLevel(levels)).join('/');
   };
 }
 
@@ -163,6 +168,6 @@ function createRemap(filter: string, target: string): (topic: string) => string 
  * True for a route with both `where` and `value`. It may add something to a message once and then end the loop with its
  * condition, so echo detection skips it.
  */
-export function mayAddOnce({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
+export function mayEndOwnLoop({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
   return where !== undefined && value !== undefined;
 }

@@ -1,10 +1,10 @@
 import type { Resolved } from '../../../config/field.js';
 import type { BridgeServer, BridgeTls } from '../api/bridge.js';
 import { type loginFields, serverFields } from '../options.js';
-import type { ReadText } from './field-kinds.js';
+import type { SecretReader } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import type { SecretRedactor } from './secret-redactor.js';
-import { mark, type ServerAddress } from './server-address.js';
+import { variableDelimiter, type ServerAddress } from './server-address.js';
 
 /** A server of a bridge file. Its `url` has `${NAME}` for each variable. */
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
@@ -58,8 +58,8 @@ function toServer(
   secrets: SecretRedactor,
 ): Omit<ServerEntry, 'place'> {
   const { scheme } = address;
-  const url = address.url.replaceAll(new RegExp(`${mark}(\\w+)${mark}`, 'g'), '$${$1}');
-  const fill = (text: string): ReadText => fillVariables(text, secrets);
+  const url = address.url.replaceAll(new RegExp(`${variableDelimiter}(\\w+)${variableDelimiter}`, 'g'), '$${$1}');
+  const fill = (text: string): SecretReader => fillVariables(text, secrets);
   const [username, password] = (['username', 'password'] as const).map((name) => {
     const text = address[name];
     return own[name] ?? (text === undefined ? common[name] : fill(text));
@@ -88,23 +88,23 @@ function toServer(
 /**
  * Returns a function that substitutes the variables in a part of an address, and registers their values for redaction.
  */
-function fillVariables(text: string, secrets: SecretRedactor): ReadText {
-  const pieces = text.split(mark);
-  const fill = async (piece: string, at: number): Promise<string> => {
-    if (at % 2 === 0) return piece;
-    const value = secrets.register(await secrets.readPlaceholder(piece));
+function fillVariables(text: string, secrets: SecretRedactor): SecretReader {
+  const parts = text.split(variableDelimiter);
+  const fill = async (part: string, at: number): Promise<string> => {
+    if (at % 2 === 0) return part;
+    const value = secrets.register(await secrets.readPlaceholder(part));
     // Encode a value in the query, so that a password with `&` stays one parameter.
-    return /\?.*=$/.test(pieces.slice(0, at).join('')) ? encodeURIComponent(value) : value;
+    return /\?.*=$/.test(parts.slice(0, at).join('')) ? encodeURIComponent(value) : value;
   };
-  return async () => (await Promise.all(pieces.map(fill))).join('');
+  return async () => (await Promise.all(parts.map(fill))).join('');
 }
 
 async function readTls(tls: Login['tls']): Promise<BridgeTls | undefined> {
   if (typeof tls !== 'object') return tls === true ? { rejectUnauthorized: true } : undefined;
   const { verify, cacertfile, certfile, keyfile, ...rest } = tls;
-  const texts: Record<string, string> = {};
+  const contents: Record<string, string> = {};
   for (const [part, read] of Object.entries({ ca: cacertfile, cert: certfile, key: keyfile, ...rest })) {
-    if (read !== undefined) texts[part] = await read();
+    if (read !== undefined) contents[part] = await read();
   }
-  return { ...texts, rejectUnauthorized: verify };
+  return { ...contents, rejectUnauthorized: verify };
 }

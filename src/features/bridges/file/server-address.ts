@@ -1,11 +1,11 @@
 import { converted, lateSecret } from '../../../config/kinds.js';
 import type { BridgeServer } from '../api/bridge.js';
 
-/** A parsed server address. In its strings, each variable name is enclosed in `mark`. */
+/** A parsed server address. In its strings, each variable name is enclosed in `variableDelimiter`. */
 export type ServerAddress = Omit<BridgeServer, 'tls'>;
 
 /** Delimiter of variable names. It cannot occur in a valid address. */
-export const mark = '\0';
+export const variableDelimiter = '\0';
 
 const expected = 'an address, such as tcp://broker:1883';
 
@@ -15,10 +15,12 @@ const expected = 'an address, such as tcp://broker:1883';
  */
 export const serverAddress = converted(lateSecret({ expected, required: true }), (parts): ServerAddress => {
   if (parts.some((part) => typeof part !== 'string' && part.source === 'file')) throw new Error(`give ${expected}`);
-  const text = parts.map((part) => (typeof part === 'string' ? part : mark + part.name + mark)).join('');
+  const text = parts
+    .map((part) => (typeof part === 'string' ? part : variableDelimiter + part.name + variableDelimiter))
+    .join('');
   const [, given, login, list = '', path = ''] =
     /^(?:jdbc:)?([a-z][\w+.-]*):\/\/(?:([^/?]*)@)?([^/?@]+)([/?].*)?$/i.exec(text.trim()) ?? [];
-  const [, variable] = (given === undefined ? text : list).split(mark);
+  const [, variable] = (given === undefined ? text : list).split(variableDelimiter);
   if (variable !== undefined) {
     throw new Error(
       `write the scheme and the host; ${variable} can stand for a user, a password or a part of the path`,

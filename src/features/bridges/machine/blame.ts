@@ -12,7 +12,7 @@ export interface Suspicion {
 }
 
 /** The fields of a message that `Blame` uses. */
-export interface Accused {
+export interface BlameItem {
   readonly sequence: number;
   readonly key: string;
   /**
@@ -58,12 +58,12 @@ const failuresMax = 64;
 const newFailuresMax = 8;
 /**
  * After this many consecutive bad messages of one key, its next messages get a single attempt, provided that the
- * forward had a delivery within `freshMs`. With the full number of attempts, they would fill the send window and block
+ * forward had a delivery within `recentDeliveryMs`. With the full number of attempts, they would fill the send window and block
  * all keys. The threshold is above 1 because a single attempt cannot rule out the server as the cause.
  */
-const habitFaults = 3;
+const badStreakMin = 3;
 /** How long a delivery counts as evidence that the server works. */
-const freshMs = 5000;
+const recentDeliveryMs = 5000;
 
 /**
  * Decides whether the message or the server has caused an ambiguous failure, such as HTTP 500. A message is blamed only
@@ -79,7 +79,7 @@ export class Blame {
   }
 
   /** Records a delivery. Returns true if the forward was failing until now, so that its suspects should be retried. */
-  delivered(nowMs: number, item: Accused): boolean {
+  delivered(nowMs: number, item: BlameItem): boolean {
     const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
     if (route === undefined) return false;
     const wasFailing = route.trouble !== undefined;
@@ -98,7 +98,7 @@ export class Blame {
    * Records that a message has failed in a batch of its own. `hasOthers` says whether messages of other keys are ready
    * to be tried.
    */
-  failed(nowMs: number, item: Accused, reason: string, hasOthers: boolean): Verdict {
+  failed(nowMs: number, item: BlameItem, reason: string, hasOthers: boolean): Verdict {
     const route = this.#recordOf(item);
     const { passes, recoveries } = route;
     const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes, recoveries });
@@ -106,14 +106,14 @@ export class Blame {
     // A suspect has been delivered after all, so the server fails intermittently. Discard the evidence against this
     // message.
     if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
-    const isServerWell = route.trouble === undefined;
-    const faults = route.faults.get(item.key) ?? 0;
-    const hasJustPassed = nowMs - route.passedMs < freshMs;
-    if (isServerWell && faults >= habitFaults && hasJustPassed) return 'message';
-    if (isServerWell && suspicion.passes < passes) {
+    const isServerHealthy = route.trouble === undefined;
+    const badStreak = route.faults.get(item.key) ?? 0;
+    const hasJustPassed = nowMs - route.passedMs < recentDeliveryMs;
+    if (isServerHealthy && badStreak >= badStreakMin && hasJustPassed) return 'message';
+    if (isServerHealthy && suspicion.passes < passes) {
       suspicion.strikes += 1;
       if (suspicion.strikes < strikesMax) return 'likely';
-      route.faults.set(item.key, faults + 1);
+      route.faults.set(item.key, badStreak + 1);
       return 'message';
     }
     route.trouble = reason;
@@ -126,7 +126,7 @@ export class Blame {
    * Records a failure with `needsWitness`. Returns true if another message of the forward was delivered since this
    * message last failed that way.
    */
-  findWitness(item: Accused, reason: string): boolean {
+  findWitness(item: BlameItem, reason: string): boolean {
     const route = this.#recordOf(item);
     const hasWitness = (item.passesSeen ?? Infinity) < route.passes;
     item.passesSeen = route.passes;
@@ -135,11 +135,11 @@ export class Blame {
   }
 
   /** Clears the error of the forward after an operator has skipped the message. */
-  forget(item: Accused): void {
+  forget(item: BlameItem): void {
     this.#recordOf(item).trouble = undefined;
   }
 
-  #recordOf({ route }: Accused): RouteRecord {
+  #recordOf({ route }: BlameItem): RouteRecord {
     const record = this.#routes.get(route) ?? {
       passes: 0,
       passedMs: -Infinity,

@@ -88,7 +88,7 @@ export class Failover {
   }
 
   get nextMs(): number {
-    if (this.#state !== 'waiting') return Math.min(...this.#better().map(({ probeAtMs }) => probeAtMs));
+    if (this.#state !== 'waiting') return Math.min(...this.#preferredServers().map(({ probeAtMs }) => probeAtMs));
     return Math.max(
       this.#roundAtMs,
       Math.min(...this.#servers.filter(({ isTried }) => !isTried).map(({ notBeforeMs }) => notBeforeMs)),
@@ -101,7 +101,7 @@ export class Failover {
       this.#state = 'connecting';
       effects.connect(this.#current);
     }
-    for (const [index, server] of this.#better().entries()) {
+    for (const [index, server] of this.#preferredServers().entries()) {
       if (server.probeAtMs > nowMs) continue;
       server.probeAtMs = Infinity;
       effects.probe(index);
@@ -111,7 +111,7 @@ export class Failover {
   connected(nowMs: number): void {
     this.#state = 'connected';
     this.#connectedMs = nowMs;
-    for (const server of this.#better()) {
+    for (const server of this.#preferredServers()) {
       server.goodProbes = 0;
       if (server.probeAtMs < Infinity) server.probeAtMs = Math.max(nowMs + this.#rules.probeMs, server.restsUntilMs);
     }
@@ -129,20 +129,20 @@ export class Failover {
 
   /**
    * Records a failed attempt or a lost connection. After a stable connection, the server gets one immediate retry,
-   * unless it `isSilent` or has requested a delay (`askedMs`).
+   * unless it `isSilent` or has requested a delay (`retryAfterMs`).
    */
-  failed(nowMs: number, error: string, isSilent: boolean, askedMs = 0): void {
+  failed(nowMs: number, error: string, isSilent: boolean, retryAfterMs = 0): void {
     const server = this.#servers[this.#current];
     if (server === undefined) return;
     const wasStable = this.active !== undefined && nowMs - this.#connectedMs >= stableMs;
     this.#state = 'waiting';
-    if (wasStable) this.#beginAgain((better) => better.goodProbes > 0);
+    if (wasStable) this.#restartRound((preferred) => preferred.goodProbes > 0);
     server.error = error;
     server.goodProbes = 0;
-    if (wasStable && !isSilent && askedMs === 0) return;
+    if (wasStable && !isSilent && retryAfterMs === 0) return;
     server.isTried = true;
-    server.notBeforeMs = nowMs + Math.max(askedMs, retryDelayMs(this.#rules, server.failures, this.#random));
-    server.restsUntilMs = nowMs + askedMs;
+    server.notBeforeMs = nowMs + Math.max(retryAfterMs, retryDelayMs(this.#rules, server.failures, this.#random));
+    server.restsUntilMs = nowMs + retryAfterMs;
     server.failures += 1;
     if (this.#servers.some(({ isTried }) => !isTried)) return;
     this.#roundAtMs = nowMs + retryDelayMs(this.#rules, this.#rounds, this.#random);
@@ -155,7 +155,7 @@ export class Failover {
     if (server === undefined) return;
     const { probeMs, probes, returnMs } = this.#rules;
     server.probeAtMs = nowMs + probeMs;
-    if (!this.#better().includes(server)) return;
+    if (!this.#preferredServers().includes(server)) return;
     if (error !== undefined) {
       server.failures += 1;
       server.error = error;
@@ -165,7 +165,7 @@ export class Failover {
     if (server.goodProbes === 0) server.goodSinceMs = nowMs;
     server.goodProbes += 1;
     if (server.goodProbes < probes || nowMs - server.goodSinceMs < returnMs) return;
-    this.#beginAgain((better) => better === server);
+    this.#restartRound((preferred) => preferred === server);
     server.notBeforeMs = 0;
     this.#state = 'leaving';
     effects.leave();
@@ -178,10 +178,10 @@ export class Failover {
   health(): readonly Omit<BridgeServerInfo, 'url'>[] {
     return this.#servers.map(({ failures, error, goodProbes }, index) => {
       if (index === this.active) return { state: 'active', failures: 0 };
-      const facts = error === undefined ? { failures } : { failures, error };
-      if (index === this.#current && this.#state === 'connecting') return { state: 'connecting', ...facts };
-      if (goodProbes > 0) return { state: 'recovering', ...facts };
-      return { state: failures > 0 ? 'failed' : 'standby', ...facts };
+      const info = error === undefined ? { failures } : { failures, error };
+      if (index === this.#current && this.#state === 'connecting') return { state: 'connecting', ...info };
+      if (goodProbes > 0) return { state: 'recovering', ...info };
+      return { state: failures > 0 ? 'failed' : 'standby', ...info };
     });
   }
 
@@ -189,7 +189,7 @@ export class Failover {
    * Starts a new round after a good connection. Preferred servers that are not known to be up are skipped, because each
    * could cost a timeout.
    */
-  #beginAgain(isUp: (better: Server) => boolean): void {
+  #restartRound(isUp: (preferred: Server) => boolean): void {
     this.#rounds = 0;
     for (const [index, server] of this.#servers.entries()) {
       server.isTried = index < this.#current && !isUp(server);
@@ -198,7 +198,7 @@ export class Failover {
   }
 
   /** The servers that rank above the connected one. Empty in all other states. */
-  #better(): readonly Server[] {
+  #preferredServers(): readonly Server[] {
     return this.#state === 'connected' ? this.#servers.slice(0, this.#current) : [];
   }
 }

@@ -26,8 +26,8 @@ export function loopMark(origin: string, topic: string): string {
  * Returns the value of `backHeader`. The hash includes the local topic, so it does not match a reply that has kept the
  * headers.
  */
-export function backMark(place: string, remoteTopic: string, topic: string): string {
-  return loopMark(`${place} ${remoteTopic}`, topic);
+export function backMark(remoteId: string, remoteTopic: string, topic: string): string {
+  return loopMark(`${remoteId} ${remoteTopic}`, topic);
 }
 
 /**
@@ -63,17 +63,17 @@ export interface RouteMark {
   readonly among: string | undefined;
 }
 
-const usualMark: RouteMark = { kind: 'event', index: 0, waiter: '', among: undefined };
+const defaultMark: RouteMark = { kind: 'event', index: 0, waiter: '', among: undefined };
 
 /** Encodes the value of `routeHeader`. */
-export function routeMarkToText({ kind, index, waiter, among = '' }: RouteMark): string {
+export function routeMarkToString({ kind, index, waiter, among = '' }: RouteMark): string {
   return `${kind} ${index} ${waiter} ${among}`;
 }
 
 /** Decodes `routeHeader`. Most records of earlier releases have none, and get the default. */
 export function readRouteMark(headers: Readonly<Record<string, string>>): RouteMark {
   const text = headers[routeHeader];
-  if (text === undefined) return usualMark;
+  if (text === undefined) return defaultMark;
   const [kind, index, waiter = '', among] = text.split(' ');
   return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter, among };
 }

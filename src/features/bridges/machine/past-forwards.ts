@@ -29,12 +29,12 @@ export function notePastForwards(
   current: readonly ForwardOutline[],
   { needed, end }: { readonly needed: number; readonly end: number },
 ): readonly PastForwards[] {
-  const kept = past.filter(({ before }) => before > needed);
-  const last = kept.at(-1);
-  if (end <= (last?.before ?? needed)) return kept;
+  const retained = past.filter(({ before }) => before > needed);
+  const last = retained.at(-1);
+  if (end <= (last?.before ?? needed)) return retained;
   const forwards = current.map(({ patterns, traits }) => ({ from: patterns.map(({ text }) => text), traits }));
-  if (last !== undefined && joinTraits(last.forwards) === joinTraits(forwards)) kept.pop();
-  return [...kept, { before: end, forwards }].slice(0, editsMax);
+  if (last !== undefined && joinTraits(last.forwards) === joinTraits(forwards)) retained.pop();
+  return [...retained, { before: end, forwards }].slice(0, editsMax);
 }
 
 /**

@@ -29,7 +29,7 @@ export interface Progress extends SendProgress {
   readonly replay: readonly [stream: string, sequence: number];
   /** Earlier versions of the forwards. Missing if an earlier release created the progress. */
   readonly past?: readonly PastForwards[];
-  /** The stored form of the connector's `EndState`. Earlier releases preserve it unchanged. */
+  /** The stored form of the connector's `ConnectorState`. Earlier releases preserve it unchanged. */
   readonly endState?: unknown;
   /**
    * The value of `delivered` when `endState` was stored. The two differ if an earlier release has delivered messages
@@ -39,7 +39,7 @@ export interface Progress extends SendProgress {
 }
 
 /** The progress of a new queue. */
-export const noProgress: Progress = {
+export const initialProgress: Progress = {
   queue: '',
   origin: '',
   node: '',

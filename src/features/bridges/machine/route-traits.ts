@@ -8,13 +8,13 @@ import { hashText } from '../../../base/hash.js';
  * The fields of a route, serialized in four groups. `remote` is its location on the server, and `local` its topics on
  * the bus.
  */
-export type RouteTexts = Readonly<Record<(typeof groups)[number], string>>;
+export type RouteStrings = Readonly<Record<(typeof groups)[number], string>>;
 
 const groups = ['remote', 'local', 'where', 'rest'] as const;
 const hashLength = 5;
 
 /** Sets of groups that must be equal for two routes to match, from the strongest match to the weakest. */
-const likenesses: readonly (readonly (keyof RouteTexts)[])[] = [
+const matchCriteria: readonly (readonly (keyof RouteStrings)[])[] = [
   groups,
   ['remote', 'local', 'where'],
   ['remote', 'where', 'rest'],
@@ -29,9 +29,9 @@ const likenesses: readonly (readonly (keyof RouteTexts)[])[] = [
  * Computes the fingerprint of a route: a short hash of each group. Fingerprints are stored, so later releases must not
  * change this function.
  */
-export function textsToTraits(texts: RouteTexts): string {
+export function stringsToTraits(strings: RouteStrings): string {
   return groups
-    .map((group) => hashText(texts[group]).toString(36).padStart(hashLength, '0').slice(-hashLength))
+    .map((group) => hashText(strings[group]).toString(36).padStart(hashLength, '0').slice(-hashLength))
     .join('');
 }
 
@@ -44,18 +44,19 @@ export function hasSameWhere(left: string, right: string): boolean {
  * Finds the route `before[place]` in `after`, and returns its index. Returns `undefined` if the route was removed or
  * the match is ambiguous.
  */
-export function followRoute(before: readonly string[], place: number, after: readonly string[]): number | undefined {
+export function followRoute(before: readonly string[], index: number, after: readonly string[]): number | undefined {
   const olds = new Map(before.entries());
   const added = new Map(after.entries());
-  for (const likeness of likenesses) {
+  for (const criteria of matchCriteria) {
     for (const [old, traits] of olds) {
-      const [found, another] = findAlike(added, traits, likeness);
+      const [found, another] = findMatching(added, traits, criteria);
       if (found === undefined) continue;
       // Identical routes are paired in order. Any other match must be unique, because a guess could send a message to
       // the wrong destination.
-      const isSure = likeness === groups || (another === undefined && findAlike(olds, traits, likeness).length === 1);
+      const isSure =
+        criteria === groups || (another === undefined && findMatching(olds, traits, criteria).length === 1);
       if (!isSure) continue;
-      if (old === place) return found;
+      if (old === index) return found;
       olds.delete(old);
       added.delete(found);
     }
@@ -63,15 +64,15 @@ export function followRoute(before: readonly string[], place: number, after: rea
   return undefined;
 }
 
-function findAlike(
+function findMatching(
   routes: ReadonlyMap<number, string>,
   traits: string,
-  likeness: readonly (keyof RouteTexts)[],
+  criteria: readonly (keyof RouteStrings)[],
 ): number[] {
-  const wanted = pick(traits, likeness);
-  return [...routes].flatMap(([place, other]) => (pick(other, likeness) === wanted ? [place] : []));
+  const expected = pick(traits, criteria);
+  return [...routes].flatMap(([index, other]) => (pick(other, criteria) === expected ? [index] : []));
 }
 
-function pick(traits: string, likeness: readonly (keyof RouteTexts)[]): string {
-  return likeness.map((group) => traits.slice(groups.indexOf(group) * hashLength).slice(0, hashLength)).join('');
+function pick(traits: string, criteria: readonly (keyof RouteStrings)[]): string {
+  return criteria.map((group) => traits.slice(groups.indexOf(group) * hashLength).slice(0, hashLength)).join('');
 }

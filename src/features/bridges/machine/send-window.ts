@@ -1,6 +1,6 @@
 import { type Retry, retryDelayMs } from '../../../base/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
-import { type Accused, Blame } from './blame.js';
+import { type BlameItem, Blame } from './blame.js';
 import { Outages } from './outages.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
@@ -19,7 +19,7 @@ export interface SendRules extends Retry {
 }
 
 /** A message in the window. Only the window changes its fields. */
-export interface WindowItem extends Accused {
+export interface WindowItem extends BlameItem {
   readonly bytes: number;
   /** Memory that the item retains in addition to `bytes`, such as its value before the mapping. */
   readonly keptBytes?: number;
@@ -35,7 +35,7 @@ export interface WindowItem extends Accused {
 }
 
 /** A message to be written to the dead letters. It counts as waiting until `drop` is called. */
-export interface GivenUp<Item> {
+export interface DroppedMessage<Item> {
   readonly item: Item;
   readonly reason: BridgeDropReason;
   readonly text: string;
@@ -77,7 +77,7 @@ export class SendWindow<Item extends WindowItem> {
   readonly #stored: SendProgress;
   /** Ranges that the previous sender left unfinished and this one has not read yet, newest first. */
   readonly #unread: [first: number, next: number][];
-  readonly #flying = new Set<readonly Item[]>();
+  readonly #batchesInFlight = new Set<readonly Item[]>();
   /**
    * The blocked keys, each with its messages in order and the time of its retry. `isSuspect` means that a delivery in
    * the same forward brings the retry forward.
@@ -87,9 +87,9 @@ export class SendWindow<Item extends WindowItem> {
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
   /** The error of the last `server` verdict, until `takeFailoverError` takes it. */
-  #serverFault: string | undefined;
+  #failoverError: string | undefined;
   /** The message that has just failed alone. While it is set, the next batch is a witness. */
-  #accused: Item | undefined;
+  #suspect: Item | undefined;
   /** The last witness. Its own failure does not trigger another witness, so that the oldest messages are tried next. */
   #witness: Item | undefined;
   /** All unfinished messages, ordered by sequence. Finished ones are removed lazily. */
@@ -134,13 +134,13 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   get batchesInFlight(): number {
-    return this.#flying.size;
+    return this.#batchesInFlight.size;
   }
 
   /** The server's error, while a forward delivers nothing or keys wait for an outage to end. */
   get trouble(): string | undefined {
-    const isWaitingTrouble = this.#rules.isWaitingNormal !== true || this.#isFull;
-    return this.#blame.trouble ?? (isWaitingTrouble ? this.#outages.trouble : undefined);
+    const isWaitingError = this.#rules.isWaitingNormal !== true || this.#isFull;
+    return this.#blame.trouble ?? (isWaitingError ? this.#outages.trouble : undefined);
   }
 
   /**
@@ -151,9 +151,11 @@ export class SendWindow<Item extends WindowItem> {
     return new Set(Array.from(this.#outages.items, ({ key }) => key).filter((key) => key !== ''));
   }
 
-  /** Returns the first unfinished sequence, ignoring messages with a key in `leftOut`. */
-  findOldest(leftOut: ReadonlySet<string>): number {
-    return this.#items.find(({ stage, key }) => stage !== 'finished' && !leftOut.has(key))?.sequence ?? this.wanted;
+  /** Returns the first unfinished sequence, ignoring messages with a key in `excludedKeys`. */
+  findOldest(excludedKeys: ReadonlySet<string>): number {
+    return (
+      this.#items.find(({ stage, key }) => stage !== 'finished' && !excludedKeys.has(key))?.sequence ?? this.wanted
+    );
   }
 
   /** The earliest time at which `take` may return a batch. */
@@ -186,7 +188,7 @@ export class SendWindow<Item extends WindowItem> {
   take(nowMs: number): readonly Item[] | undefined {
     if (nowMs >= this.#heldUntilMs) this.#release(nowMs);
     if (nowMs < this.#batchAtMs) return undefined;
-    const batch = this.#cutWitness() ?? this.#cutBatch();
+    const batch = this.#takeWitness() ?? this.#takeBatch();
     if (batch.length === 0) return undefined;
     for (const item of batch) {
       if (item.stage === 'sent') {
@@ -198,7 +200,7 @@ export class SendWindow<Item extends WindowItem> {
     }
     // Allow up to 10 ms of catch-up after a late timer.
     this.#rateAtMs = Math.max(this.#rateAtMs, nowMs - 10) + (batch.length * 1000) / this.#rules.rate;
-    this.#flying.add(batch);
+    this.#batchesInFlight.add(batch);
     return batch;
   }
 
@@ -206,10 +208,10 @@ export class SendWindow<Item extends WindowItem> {
    * Applies the result of a batch, and returns the messages to dead-letter. Results for a recalled batch or a skipped
    * message are ignored.
    */
-  settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly GivenUp<Item>[] {
-    if (!this.#flying.delete(batch)) return [];
+  settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly DroppedMessage<Item>[] {
+    if (!this.#batchesInFlight.delete(batch)) return [];
     const failed = new Map(failures.map((failure) => [batch[failure.index], failure]));
-    const givenUp: GivenUp<Item>[] = [];
+    const dropped: DroppedMessage<Item>[] = [];
     const unclear: (readonly [Item, string])[] = [];
     for (const item of batch) {
       if (item.stage !== 'sent') continue;
@@ -221,10 +223,10 @@ export class SendWindow<Item extends WindowItem> {
       } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
       else if (failure.kind === 'wait') this.#wait(nowMs, item, failure.reason);
       else if (!this.#hold(nowMs, item, failure)) {
-        givenUp.push({ item, reason: failure.kind === 'retry' ? 'attempts' : failure.kind, text: failure.reason });
+        dropped.push({ item, reason: failure.kind === 'retry' ? 'attempts' : failure.kind, text: failure.reason });
       }
     }
-    return [...givenUp, ...this.#narrow(nowMs, unclear)];
+    return [...dropped, ...this.#bisect(nowMs, unclear)];
   }
 
   /** Counts messages that the connector has resent by itself. */
@@ -241,20 +243,20 @@ export class SendWindow<Item extends WindowItem> {
 
   /** Returns and clears the error that `settle` records when it blames the server. */
   takeFailoverError(): string | undefined {
-    const fault = this.#serverFault;
-    this.#serverFault = undefined;
-    return fault;
+    const error = this.#failoverError;
+    this.#failoverError = undefined;
+    return error;
   }
 
   /**
-   * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in `leftOut`.
+   * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in `excludedKeys`.
    * The caller must call `drop` for it.
    */
-  takeStuck(leftOut?: ReadonlySet<string>): Item | undefined {
+  takeStuck(excludedKeys?: ReadonlySet<string>): Item | undefined {
     const held = [...this.#held.values()].flatMap(({ items }) => items);
     const repeating = this.#inFlight.filter(({ isRepeated }) => isRepeated === true);
     const [oldest] = [...repeating, ...held, ...this.#ready.slice(this.#readyAt)]
-      .filter(({ stage, key }) => stage === 'sent' && leftOut?.has(key) !== true)
+      .filter(({ stage, key }) => stage === 'sent' && excludedKeys?.has(key) !== true)
       .toSorted((left, right) => left.sequence - right.sequence);
     if (oldest === undefined) return undefined;
     oldest.stage = 'skipped';
@@ -269,8 +271,8 @@ export class SendWindow<Item extends WindowItem> {
 
   /** Requeues all messages in flight, after the connection was lost. */
   recall(): void {
-    if (this.#flying.size > 0) this.#putBack(this.#inFlight);
-    this.#flying.clear();
+    if (this.#batchesInFlight.size > 0) this.#putBack(this.#inFlight);
+    this.#batchesInFlight.clear();
   }
 
   /** Finishes a message once it is in the dead letters. */
@@ -308,7 +310,7 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   get #inFlight(): readonly Item[] {
-    return [...this.#flying].flat().filter(({ stage }) => stage === 'sent');
+    return [...this.#batchesInFlight].flat().filter(({ stage }) => stage === 'sent');
   }
 
   get #isFull(): boolean {
@@ -330,12 +332,12 @@ export class SendWindow<Item extends WindowItem> {
    * Takes a witness as a batch of its own, out of queue order. Otherwise a good message would wait for the retries of
    * all bad messages before it.
    */
-  #cutWitness(): readonly Item[] | undefined {
-    if (this.#accused === undefined) return undefined;
-    const flying = new Set([...this.#flying].flat().map(({ key }) => key));
-    const isBusy = (key: string): boolean => this.#held.has(key) || flying.has(key);
-    const witness = chooseWitness(this.#ready.slice(this.#readyAt), this.#accused.route, isBusy);
-    this.#accused = undefined;
+  #takeWitness(): readonly Item[] | undefined {
+    if (this.#suspect === undefined) return undefined;
+    const keysInFlight = new Set([...this.#batchesInFlight].flat().map(({ key }) => key));
+    const isBusy = (key: string): boolean => this.#held.has(key) || keysInFlight.has(key);
+    const witness = chooseWitness(this.#ready.slice(this.#readyAt), this.#suspect.route, isBusy);
+    this.#suspect = undefined;
     this.#witness = witness;
     if (witness === undefined) return undefined;
     this.#ready.splice(this.#ready.indexOf(witness, this.#readyAt), 1);
@@ -343,15 +345,15 @@ export class SendWindow<Item extends WindowItem> {
     return [witness];
   }
 
-  #cutBatch(): readonly Item[] {
+  #takeBatch(): readonly Item[] {
     const { batchMessages, batchBytes } = this.#rules;
     const batch: Item[] = [];
-    for (let bytes = 0, most = batchMessages; batch.length < most; this.#readyAt += 1) {
+    for (let bytes = 0, sizeMax = batchMessages; batch.length < sizeMax; this.#readyAt += 1) {
       const item = this.#ready[this.#readyAt];
       if (item === undefined || (batch.length > 0 && bytes + item.bytes > batchBytes)) break;
       const held = this.#held.size === 0 ? undefined : this.#held.get(item.key);
-      if (held === undefined) most = Math.min(most, item.batchMax ?? most);
-      if (batch.length >= most) break;
+      if (held === undefined) sizeMax = Math.min(sizeMax, item.batchMax ?? sizeMax);
+      if (batch.length >= sizeMax) break;
       this.#readyBytes -= item.bytes;
       (held?.items ?? batch).push(item);
       if (held === undefined) bytes += item.bytes;
@@ -368,17 +370,17 @@ export class SendWindow<Item extends WindowItem> {
    * uses up attempts, because the others may have failed as a consequence.
    */
   #hold(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
-    const mayGiveUp = !needsWitness || this.#blame.findWitness(item, reason);
+    const mayDrop = !needsWitness || this.#blame.findWitness(item, reason);
     const isRefused = kind !== 'retry';
-    if (isRefused && mayGiveUp) return false;
+    if (isRefused && mayDrop) return false;
     const held = this.#held.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
     // No jitter, so that the keys of a failed batch are retried as one batch.
     const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedDoublings : 0));
-    if (!mayGiveUp && item.attempts > 0) item.excused = (item.excused ?? 0) + 1;
+    if (!mayDrop && item.attempts > 0) item.excused = (item.excused ?? 0) + 1;
     item.attempts += 1;
-    if (mayGiveUp && item.attempts - (item.excused ?? 0) >= this.#rules.attempts) return false;
+    if (mayDrop && item.attempts - (item.excused ?? 0) >= this.#rules.attempts) return false;
     this.#holdUntil(untilMs, item, isRefused);
     return true;
   }
@@ -409,7 +411,7 @@ export class SendWindow<Item extends WindowItem> {
    * Bisects the messages of an `unclear` failure without reordering a key. When only one is left, `Blame` decides what
    * happens to it.
    */
-  #narrow(nowMs: number, unclear: readonly (readonly [Item, string])[]): readonly GivenUp<Item>[] {
+  #bisect(nowMs: number, unclear: readonly (readonly [Item, string])[]): readonly DroppedMessage<Item>[] {
     const [first] = unclear;
     if (first === undefined) return [];
     const items = unclear.map(([item]) => item);
@@ -423,10 +425,10 @@ export class SendWindow<Item extends WindowItem> {
       ({ key }, at) => at >= this.#readyAt && key !== item.key && !this.#held.has(key),
     );
     const verdict = this.#blame.failed(nowMs, item, text, hasOthers);
-    if (item !== this.#witness) this.#accused = item;
+    if (item !== this.#witness) this.#suspect = item;
     this.#witness = undefined;
     if (verdict === 'message') return [{ item, reason: 'refused', text }];
-    if (verdict === 'server') this.#serverFault = text;
+    if (verdict === 'server') this.#failoverError = text;
     const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
     this.#holdUntil(nowMs + pauseMs, item, true);
     return [];
@@ -493,7 +495,7 @@ export class SendWindow<Item extends WindowItem> {
  * in a run, so it picks the key with the newest message. It returns the first message of that key, to preserve the
  * key's order. `waiting` is in queue order.
  */
-function chooseWitness<Item extends Accused>(
+function chooseWitness<Item extends BlameItem>(
   waiting: readonly Item[],
   route: number | undefined,
   isBusy: (key: string) => boolean,

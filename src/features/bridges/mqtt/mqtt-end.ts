@@ -6,7 +6,7 @@ import { LinkHistory } from './mqtt-outbox.js';
 import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
 
 /** Connector for a remote MQTT broker. */
-export const mqttEnd: BridgeEnd = { configure };
+export const mqttConnector: BridgeEnd = { configure };
 
 /** Session expiry of a probe in MQTT 5, in case the probe never removes its session. */
 const probeSessionSeconds = 60;
@@ -57,7 +57,7 @@ class MqttClient {
   }
 
   async probe(server: BridgeServer, context: BridgeContext): Promise<void> {
-    await this.#visit(server, context, this.#probeIdOf(context), 'end');
+    await this.#connectAndClose(server, context, this.#probeIdOf(context), 'end');
   }
 
   /**
@@ -67,7 +67,7 @@ class MqttClient {
   async test(server: BridgeServer, context: BridgeContext): Promise<undefined> {
     const { clientId } = this.#settings;
     const ownId = `${clientId ?? 'scalebus'}-${context.origin ?? 'test'}`;
-    await this.#visit(server, context, ownId, 'end');
+    await this.#connectAndClose(server, context, ownId, 'end');
   }
 
   /**
@@ -80,12 +80,12 @@ class MqttClient {
     const isShared = await this.#shareSessions(left, active, context);
     // If a session was present, leave it alone. It may be the active one, because some servers use the user name as the
     // client id.
-    if (!isShared) await this.#visit(active, context, probeId, 'end');
-    const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
-    await this.#visit(left, context, probeId, 'end');
+    if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
+    const keepsSessions = !isShared && (await this.#connectAndClose(left, context, probeId, 'keep'));
+    await this.#connectAndClose(left, context, probeId, 'end');
     if (!keepsSessions) return false;
-    const wasThere = await this.#visit(left, context, ownId, 'keep');
-    await this.#visit(left, context, ownId, 'end');
+    const wasThere = await this.#connectAndClose(left, context, ownId, 'keep');
+    await this.#connectAndClose(left, context, ownId, 'end');
     return wasThere;
   }
 
@@ -102,8 +102,8 @@ class MqttClient {
       return connection;
     };
     try {
-      await this.#visit(left, { ...context, dial }, probeId, 'keep');
-      return await this.#visit(active, context, probeId, 'keep');
+      await this.#connectAndClose(left, { ...context, dial }, probeId, 'keep');
+      return await this.#connectAndClose(active, context, probeId, 'keep');
     } finally {
       if (reached.size > 0) this.#checkLink(context);
     }
@@ -124,12 +124,20 @@ class MqttClient {
   }
 
   /**
-   * Connects without a will, and disconnects. `fate` says whether the session is kept or removed. Resolves with the
+   * Connects without a will, and disconnects. `sessionAction` says whether the session is kept or removed. Resolves with the
    * server's Session Present flag.
    */
-  async #visit(server: BridgeServer, context: BridgeContext, clientId: string, fate: 'keep' | 'end'): Promise<boolean> {
-    const properties = { ...this.#settings.login.properties, sessionExpiry: fate === 'keep' ? probeSessionSeconds : 0 };
-    const login = { clientId, cleanStart: fate === 'end', will: undefined, properties };
+  async #connectAndClose(
+    server: BridgeServer,
+    context: BridgeContext,
+    clientId: string,
+    sessionAction: 'keep' | 'end',
+  ): Promise<boolean> {
+    const properties = {
+      ...this.#settings.login.properties,
+      sessionExpiry: sessionAction === 'keep' ? probeSessionSeconds : 0,
+    };
+    const login = { clientId, cleanStart: sessionAction === 'end', will: undefined, properties };
     const link = await this.#open(server, context, login, new LinkHistory());
     await link.close();
     return link.isSessionPresent;

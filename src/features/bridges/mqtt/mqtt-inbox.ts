@@ -20,7 +20,7 @@ export class MqttInbox {
   #bytes = 0;
   #outdated: ReadonlySet<string> | undefined;
   /** True once the retain flag of a message was cleared because of `setOutdated`. */
-  #hasPassedOver = false;
+  #hasClearedRetain = false;
 
   constructor({ subscriptions }: MqttSettings) {
     this.#subscriptions = subscriptions;
@@ -57,7 +57,7 @@ export class MqttInbox {
    */
   setOutdated(topics: ReadonlySet<string> | undefined): void {
     this.#outdated = topics;
-    for (const arrival of this.#arrivals) this.#passOverOutdated(arrival);
+    for (const arrival of this.#arrivals) this.#clearOutdatedRetain(arrival);
   }
 
   /** Returns the filters for SUBSCRIBE. The parts of a split bridge share each subscription under the name `group`. */
@@ -66,7 +66,8 @@ export class MqttInbox {
     return this.#subscriptions.map((given) => {
       // A message whose retain flag was cleared may have been newer than ours. Only the server knows, so request its
       // retained messages again.
-      const item = this.#hasPassedOver && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
+      const item =
+        this.#hasClearedRetain && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
       if (parseFilter(item.filter)?.group !== undefined) return { ...item, noLocal: false };
       return group === undefined ? item : { ...item, filter: `$share/${group}/${item.filter}`, noLocal: false };
     });
@@ -82,7 +83,7 @@ export class MqttInbox {
     if (properties.messageExpiry !== undefined) headers['mqtt-expiry-ms'] = String(properties.messageExpiry * 1000);
     this.#bytes += payload.length;
     const arrival = { route, topic, payload: new Uint8Array(payload), headers, qos, packetId };
-    this.#passOverOutdated(arrival);
+    this.#clearOutdatedRetain(arrival);
     this.#arrivals.push(arrival);
   }
 
@@ -96,9 +97,9 @@ export class MqttInbox {
     return this.#arrivals.splice(0);
   }
 
-  #passOverOutdated({ topic, headers }: Arrival): void {
+  #clearOutdatedRetain({ topic, headers }: Arrival): void {
     if (this.#outdated?.has(topic) !== true || headers?.['mqtt-retain'] === undefined) return;
     delete headers['mqtt-retain'];
-    this.#hasPassedOver = true;
+    this.#hasClearedRetain = true;
   }
 }

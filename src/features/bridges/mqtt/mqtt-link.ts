@@ -5,7 +5,7 @@ import { type ClientLogin, describeServerCode } from '../../../io/mqtt/machine/c
 import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedMessage } from '../api/bridge.js';
 import type { Connection } from '../../../io/transport/connections.js';
 import { MqttInbox } from './mqtt-inbox.js';
-import { type LinkHistory, MqttOutbox, type Ticket } from './mqtt-outbox.js';
+import { type LinkHistory, MqttOutbox, type BatchEntry } from './mqtt-outbox.js';
 import { type MqttSettings, selectRetained } from './mqtt-settings.js';
 import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
 
@@ -28,7 +28,7 @@ const errorCodes = {
 } as const;
 const busyInFlight = 256;
 /** Default size of a client's message queue in mosquitto and EMQX. */
-const usualServerQueue = 1000;
+const defaultServerQueueSize = 1000;
 /**
  * Time after SUBSCRIBE in which retained messages are expected. Later messages with the retain flag are live ones that
  * have kept the flag.
@@ -47,13 +47,13 @@ export class MqttLink implements BridgeLink {
   isSessionPresent = false;
   readonly #connection: Connection;
   readonly #parts: LinkParts;
-  readonly #client: ClientConnection<Ticket>;
+  readonly #client: ClientConnection<BatchEntry>;
   readonly #outbox: MqttOutbox;
   readonly #inbox: MqttInbox;
   readonly #opened = new Pending();
   readonly #closed = new Pending();
   /** The configured filters of each SUBSCRIBE by packet id, so that an error can name the refused one. */
-  readonly #asked = new Map<number, readonly string[]>();
+  readonly #requestedFilters = new Map<number, readonly string[]>();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;
   #subscribedAt = -Infinity;
@@ -118,11 +118,11 @@ export class MqttLink implements BridgeLink {
     if (this.#error !== undefined || filters.length === 0) return;
     this.#subscribedAt = context.clock.now();
     const typed = this.#parts.settings.subscriptions.flatMap(({ filter }, index) => (isDue(index) ? filter : []));
-    this.#asked.set(this.#client.machine.subscribe(context.clock.now(), filters), typed);
+    this.#requestedFilters.set(this.#client.machine.subscribe(context.clock.now(), filters), typed);
     this.#run();
   }
 
-  #owner(): ClientOwner<Ticket> {
+  #owner(): ClientOwner<BatchEntry> {
     const { context, login } = this.#parts;
     const log = new LimitedLog(context.logger, context.clock);
     return {
@@ -131,8 +131,8 @@ export class MqttLink implements BridgeLink {
         this.#run();
         // Servers acknowledge messages one at a time. While many are in flight, waking up for each acknowledgement only
         // slows both sides.
-        const isFewAnswers = readBytes > 0 && readBytes < 2 * busyInFlight;
-        if (isFewAnswers && this.#client.machine.inFlight > busyInFlight) this.#connection.readLater?.();
+        const isSmallRead = readBytes > 0 && readBytes < 2 * busyInFlight;
+        if (isSmallRead && this.#client.machine.inFlight > busyInFlight) this.#connection.readLater?.();
       },
       onClosed: (end) => {
         this.#fail(
@@ -145,7 +145,8 @@ export class MqttLink implements BridgeLink {
         this.#client.machine.ping(context.clock.now());
       },
       message: (packet) => {
-        if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === usualServerQueue) this.#warnOfRetained();
+        if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === defaultServerQueueSize)
+          this.#warnOfRetained();
         this.#inbox.add(packet);
       },
       skipped: (packet) => {
@@ -155,17 +156,17 @@ export class MqttLink implements BridgeLink {
         });
         this.#inbox.addSkipped(packet);
       },
-      published: (ticket, code) => this.#outbox.onAcknowledgement(ticket, code),
+      published: (entry, code) => this.#outbox.onAcknowledgement(entry, code),
       subscribed: (packetId, codes) => {
         const index = codes.findIndex((code) => code >= 0x80);
-        const refused = this.#asked.get(packetId)?.[index];
+        const refused = this.#requestedFilters.get(packetId)?.[index];
         if (refused !== undefined) {
           this.#fail(new ClusterError('rejected', `subscription ${refused}: ${describeServerCode(codes[index] ?? 0)}`));
         }
       },
       failed: (kind, reason) => {
-        const todo = login.isBridge === true ? '; set no_local_v4: false' : '; see proto_ver';
-        this.#fail(new ClusterError(errorCodes[kind], reason.includes('version') ? reason + todo : reason));
+        const hint = login.isBridge === true ? '; set no_local_v4: false' : '; see proto_ver';
+        this.#fail(new ClusterError(errorCodes[kind], reason.includes('version') ? reason + hint : reason));
       },
     };
   }
@@ -179,7 +180,7 @@ export class MqttLink implements BridgeLink {
     if (context.clock.now() - this.#subscribedAt > retainedWithinMs) return;
     context.logger.warn(
       'a bridge may miss retained messages, because a server drops those that do not fit into its queue: raise its max_queued_messages, or subscribe with qos 0',
-      { client: login.clientId, received: usualServerQueue },
+      { client: login.clientId, received: defaultServerQueueSize },
     );
   }
 

@@ -40,7 +40,7 @@ interface Batch {
 }
 
 /** A message with its batch and its index in that batch. */
-export interface Ticket {
+export interface BatchEntry {
   readonly batch: Batch;
   readonly index: number;
   readonly message: BridgeMessage;
@@ -48,17 +48,17 @@ export interface Ticket {
 
 type Verdict = Pick<BridgeFailure, 'kind' | 'needsWitness'>;
 
-const endsMax = 3;
+const closesMax = 3;
 const refused: Verdict = { kind: 'refused' };
-const doubted: Verdict = { kind: 'refused', needsWitness: true };
-const delayed: Verdict = { kind: 'retry', needsWitness: true };
+const refusedWithWitness: Verdict = { kind: 'refused', needsWitness: true };
+const retryWithWitness: Verdict = { kind: 'retry', needsWitness: true };
 const verdicts: ReadonlyMap<number, Verdict> = new Map([
   [codes.tooLarge, { kind: 'too-large' }],
-  [codes.notAuthorized, doubted],
-  [codes.topicInvalid, doubted],
+  [codes.notAuthorized, refusedWithWitness],
+  [codes.topicInvalid, refusedWithWitness],
   [codes.payloadInvalid, refused],
 ]);
-const closingText =
+const closingReason =
   'the server closes the connection at this message: it may be too large, or its topic is not allowed';
 
 /** The outgoing batches of one connection. */
@@ -85,32 +85,32 @@ export class MqttOutbox {
   }
 
   /** Publishes as many messages as the in-flight limit allows. */
-  fill(nowMs: number, wallMs: number, machine: ClientMachine<Ticket>): void {
+  fill(nowMs: number, wallMs: number, machine: ClientMachine<BatchEntry>): void {
     const history = this.#history;
     for (const batch of this.#batches) {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
         const closedAt = history.closers.get(message);
         const goesAlone = history.singles > 0 || closedAt !== undefined;
         if (machine.capacity <= 0 || (goesAlone && machine.oldest !== undefined)) return;
-        const ticket = { batch, index: batch.sent, message };
+        const entry = { batch, index: batch.sent, message };
         batch.sent += 1;
         const packet = this.#toPacket(message, wallMs);
-        if (history.confirmed.has(message)) this.#confirm(ticket);
-        else if (typeof packet === 'string') this.#refuse(ticket, refused, packet);
-        else if (closedAt === history.passes) this.#refuse(ticket, doubted, closingText);
+        if (history.confirmed.has(message)) this.#confirm(entry);
+        else if (typeof packet === 'string') this.#refuse(entry, refused, packet);
+        else if (closedAt === history.passes) this.#refuse(entry, refusedWithWitness, closingReason);
         else {
           if (history.singles > 0) history.singles -= 1;
-          machine.publish(nowMs, packet, ticket);
+          machine.publish(nowMs, packet, entry);
         }
       }
     }
   }
 
-  onAcknowledgement(ticket: Ticket, code: number): void {
-    if (code >= 0x80) this.#refuse(ticket, verdicts.get(code) ?? delayed, describeServerCode(code));
+  onAcknowledgement(entry: BatchEntry, code: number): void {
+    if (code >= 0x80) this.#refuse(entry, verdicts.get(code) ?? retryWithWitness, describeServerCode(code));
     else {
       this.#history.passes += 1;
-      this.#confirm(ticket);
+      this.#confirm(entry);
     }
   }
 
@@ -130,7 +130,7 @@ export class MqttOutbox {
     if (suspect === undefined) return;
     history.closeCount = suspect === history.suspect ? history.closeCount + 1 : 1;
     history.suspect = suspect;
-    if (history.closeCount >= endsMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
+    if (history.closeCount >= closesMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
     else if (history.closeCount >= 2) history.singles = unconfirmed + 1;
   }
 
@@ -171,12 +171,12 @@ export class MqttOutbox {
     return properties;
   }
 
-  #confirm({ batch, message }: Ticket): void {
+  #confirm({ batch, message }: BatchEntry): void {
     batch.confirmed.push(message);
     this.#finishIfComplete(batch);
   }
 
-  #refuse({ batch, index }: Ticket, verdict: Verdict, reason: string): void {
+  #refuse({ batch, index }: BatchEntry, verdict: Verdict, reason: string): void {
     batch.failures.push({ index, ...verdict, reason });
     this.#finishIfComplete(batch);
   }
@@ -187,7 +187,7 @@ export class MqttOutbox {
     for (const { index, reason } of batch.failures) {
       const message = batch.messages[index];
       // Let the next attempt reach the server again, which may have recovered by then.
-      if (message !== undefined && reason === closingText) this.#history.closers.set(message, 'reported');
+      if (message !== undefined && reason === closingReason) this.#history.closers.set(message, 'reported');
     }
     batch.done.resolve(batch.failures);
   }

@@ -26,7 +26,7 @@ export interface MqttSettings {
 }
 
 /** NanoMQ fields that are not supported, each with a hint for the user. */
-const replaced: Readonly<Record<string, string>> = {
+const unsupportedFields: Readonly<Record<string, string>> = {
   max_send_queue_len: 'the queue is on the disk: remove this field, and see queue.messages',
   max_recv_queue_len: 'the server is slowed down instead: remove this field',
   max_parallel_processes: 'remove this field, and see parts',
@@ -39,8 +39,8 @@ const replaced: Readonly<Record<string, string>> = {
 /** Parses the fields of an MQTT bridge, which use NanoMQ's names. */
 export function readMqttSettings(plan: BridgePlan): MqttSettings {
   const { settings } = plan;
-  for (const [name, todo] of Object.entries(replaced)) {
-    if (findSpelling(name, settings.names()) !== undefined) throw settings.fault(name, todo);
+  for (const [name, hint] of Object.entries(unsupportedFields)) {
+    if (findSpelling(name, settings.names()) !== undefined) throw settings.fault(name, hint);
   }
   const given = take(settings, mqttFields);
   return {

@@ -1,7 +1,7 @@
 import type { BrokerRights } from '../access.js';
 import { type EmqxRule, emqxRulesOf, isEmqxAcl, readEmqxAcl } from './emqx-acl.js';
 import { lineError, readLines } from './file-lines.js';
-import { type ClientNames, fillRule, findLevels, rulesToRights, type TopicRule } from './topic-rules.js';
+import { type ClientNames, fillRule, findLevels, rulesToPermissions, type TopicRule } from './topic-rules.js';
 import type { SessionTest } from '../cluster/revoked-sessions.js';
 
 /** An ACL file in the format of mosquitto or EMQX. */
@@ -37,10 +37,10 @@ export function readAclFile(text: string): AclFile {
 }
 
 /** Returns the permissions of a client. They follow changes to the file. */
-export function aclFileToRights(file: () => AclFile, names: ClientNames): Required<BrokerRights> {
+export function aclFileToPermissions(file: () => AclFile, names: ClientNames): Required<BrokerRights> {
   let known: AclFile | undefined;
   let rules: readonly TopicRule[] = [];
-  return rulesToRights(() => {
+  return rulesToPermissions(() => {
     if (known === file()) return rules;
     known = file();
     rules = rulesOf(known, names);
@@ -52,7 +52,7 @@ export function aclFileToRights(file: () => AclFile, names: ClientNames): Requir
 export function findLostWills(before: AclFile, after: AclFile): SessionTest {
   return (session) => {
     const will = session.willTopic();
-    return will !== undefined && isLost(before, after, session, (rights) => rights.mayPublish(will));
+    return will !== undefined && isLost(before, after, session, (permissions) => permissions.mayPublish(will));
   };
 }
 
@@ -64,20 +64,25 @@ export function findLostFilters(before: AclFile, after: AclFile): SessionTest {
   return (session) =>
     session
       .filters()
-      .some(({ filter, group }) => isLost(before, after, session, (rights) => rights.maySubscribe(filter, group)));
+      .some(({ filter, group }) =>
+        isLost(before, after, session, (permissions) => permissions.maySubscribe(filter, group)),
+      );
 }
 
 function isLost(
   before: AclFile,
   after: AclFile,
   names: ClientNames,
-  ask: (rights: Required<BrokerRights>) => boolean,
+  isAllowed: (permissions: Required<BrokerRights>) => boolean,
 ): boolean {
-  return !ask(rulesToRights(() => rulesOf(after, names))) && ask(rulesToRights(() => rulesOf(before, names)));
+  return (
+    !isAllowed(rulesToPermissions(() => rulesOf(after, names))) &&
+    isAllowed(rulesToPermissions(() => rulesOf(before, names)))
+  );
 }
 
 /** Serializes the rules that apply to a client, in order to detect changes. */
-export function rulesToText({ users, patterns, emqx }: AclFile, names: ClientNames): string {
+export function rulesToString({ users, patterns, emqx }: AclFile, names: ClientNames): string {
   return JSON.stringify(emqx === undefined ? [users.get(names.user), patterns] : emqxRulesOf(emqx, names));
 }
 

@@ -3,34 +3,34 @@ import type { Principal } from '../../../cluster/access/principal.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
-import type { AskedRights } from './asked-rights.js';
+import type { AuthorizerPermissions } from './asked-rights.js';
 
 /** A client that may connect. */
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {
   readonly kind: 'admitted';
   readonly principal: Principal;
   /** Set if an authorizer decides the permissions of the principal. */
-  readonly asked?: AskedRights;
+  readonly asked?: AuthorizerPermissions;
 }
 
 /** The gate's decision about a client. */
 export type Verdict = Admitted | Extract<BrokerAdmission, { readonly kind: 'refused' }>;
 
 /** An application hook or a built-in login. A built-in login may return a complete principal. */
-export type Login = (attempt: ConnectAttempt) => LoginAnswer | Promise<LoginAnswer>;
+export type Login = (attempt: ConnectAttempt) => LoginResult | Promise<LoginResult>;
 
-export type LoginAnswer = BrokerLoginAnswer | Admitted;
+export type LoginResult = BrokerLoginAnswer | Admitted;
 
 /** The device passes of principals. They are stored apart because few clients have one. */
 const passes = new WeakMap<Principal, LoginPass>();
 
 /** Attaches the pass of a login to its principal, for the device gateway. */
-export function keepPass(principal: Principal, pass: LoginPass | undefined): Principal {
+export function attachPass(principal: Principal, pass: LoginPass | undefined): Principal {
   if (pass !== undefined) passes.set(principal, pass);
   return principal;
 }
 
-/** Returns the pass that `keepPass` has attached. */
+/** Returns the pass that `attachPass` has attached. */
 export function findPass(principal: Principal): LoginPass | undefined {
   return passes.get(principal);
 }

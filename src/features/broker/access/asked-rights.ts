@@ -7,37 +7,37 @@ import type { BrokerRights } from '../access.js';
 import type { ClientNames } from './topic-rules.js';
 
 /** The parts of a PUBLISH that are authorized. */
-export interface PublishWish {
+export interface PublishAttempt {
   readonly topic: string;
   readonly qos: Qos;
   readonly retain: boolean;
 }
 
 /** The parts of a subscription that are authorized. */
-export interface FilterWish {
+export interface SubscribeAttempt {
   readonly filter: string;
   readonly group: string | undefined;
   readonly qos: Qos;
 }
 
 /** A request to an authorizer. */
-export interface Question extends PublishWish {
+export interface AuthorizerRequest extends PublishAttempt {
   readonly action: 'publish' | 'subscribe';
   readonly group?: string | undefined;
 }
 
 /** An authorizer's decision. `ignore` defers to the ACL file. */
-export type Ruling = 'allow' | 'deny' | 'ignore';
+export type AuthorizerDecision = 'allow' | 'deny' | 'ignore';
 
 /** An external service that authorizes topics and filters. */
 export interface Authorizer {
   readonly cacheMs: number;
   readonly cacheMax: number;
   /** Resolves with `undefined` if the service has failed. It MUST NOT reject, and MUST have a timeout. */
-  authorize(client: ClientNames, question: Question): Promise<Ruling | undefined>;
+  authorize(client: ClientNames, request: AuthorizerRequest): Promise<AuthorizerDecision | undefined>;
 }
 
-export interface AskedRightsDeps {
+export interface AuthorizerPermissionsDeps {
   readonly clock: Pick<Clock, 'now'>;
   readonly authorizer: Authorizer;
   readonly client: ClientNames;
@@ -50,20 +50,20 @@ export interface AskedRightsDeps {
  * broker first fetches the decisions for a packet with `preparePublish` or `prepareFilters`. Anything that was not
  * prepared is denied.
  */
-export class AskedRights {
-  readonly #deps: AskedRightsDeps;
-  #cache: BoundedMap<string, { readonly ruling: Ruling; readonly until: MonotonicMs }> | undefined;
+export class AuthorizerPermissions {
+  readonly #deps: AuthorizerPermissionsDeps;
+  #cache: BoundedMap<string, { readonly ruling: AuthorizerDecision; readonly until: MonotonicMs }> | undefined;
   /** The decision for the PUBLISH that is handled next. */
-  #prepared: { readonly topic: string; readonly ruling: Ruling } | undefined;
+  #prepared: { readonly topic: string; readonly ruling: AuthorizerDecision } | undefined;
   /** Decisions for the session's subscriptions and for the filters of the last request. */
-  #filters = new Map<string, { readonly filter: string; readonly ruling: Ruling }>();
+  #filters = new Map<string, { readonly filter: string; readonly ruling: AuthorizerDecision }>();
   #count: ((bytes: number) => void) | undefined;
   #countedBytes = 0;
   #filterBytes = 0;
   /** Heap cost of the longest key that the cache has had. Each entry is charged this much. */
   #keyBytes = 0;
 
-  constructor(deps: AskedRightsDeps) {
+  constructor(deps: AuthorizerPermissionsDeps) {
     this.#deps = deps;
   }
 
@@ -99,7 +99,7 @@ export class AskedRights {
    * Fetches the decision for a PUBLISH. Returns `undefined` if it is cached. Otherwise resolves with whether the
    * service has responded.
    */
-  preparePublish({ topic, qos, retain }: PublishWish): Promise<boolean> | undefined {
+  preparePublish({ topic, qos, retain }: PublishAttempt): Promise<boolean> | undefined {
     const { clock, authorizer, client } = this.#deps;
     const key = `${qos}${Number(retain)}${topic}`;
     const cache = (this.#cache ??= new BoundedMap(authorizer.cacheMax));
@@ -118,15 +118,18 @@ export class AskedRights {
   }
 
   /**
-   * Fetches the decisions for `wanted`, and drops older ones that are not in `held`. Resolves with whether the service
+   * Fetches the decisions for `requested`, and drops older ones that are not in `subscribed`. Resolves with whether the service
    * has responded.
    */
-  async prepareFilters(wanted: readonly FilterWish[], held: Iterable<FilterWish>): Promise<boolean> {
+  async prepareFilters(
+    requested: readonly SubscribeAttempt[],
+    subscribed: Iterable<SubscribeAttempt>,
+  ): Promise<boolean> {
     const { authorizer, client } = this.#deps;
-    const keys = new Set(Array.from(held, keyOf));
+    const keys = new Set(Array.from(subscribed, keyOf));
     const filters = new Map([...this.#filters].filter(([key]) => keys.has(key)));
-    for (let at = 0; at < wanted.length; at += questionsMax) {
-      const asked = wanted.slice(at, at + questionsMax).map(async ({ filter, group, qos }) => {
+    for (let at = 0; at < requested.length; at += concurrentRequestsMax) {
+      const requests = requested.slice(at, at + concurrentRequestsMax).map(async ({ filter, group, qos }) => {
         const ruling = await authorizer.authorize(client, {
           action: 'subscribe',
           topic: filter,
@@ -137,7 +140,7 @@ export class AskedRights {
         if (ruling !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling });
         return ruling;
       });
-      if ((await Promise.all(asked)).includes(undefined)) return false;
+      if ((await Promise.all(requests)).includes(undefined)) return false;
     }
     this.#filters = filters;
     this.#filterBytes = 0;
@@ -160,8 +163,8 @@ export class AskedRights {
 }
 
 /** Maximum number of concurrent authorizer requests per client. */
-const questionsMax = 8;
+const concurrentRequestsMax = 8;
 
-function keyOf({ filter, group = '#' }: Pick<FilterWish, 'filter' | 'group'>): string {
+function keyOf({ filter, group = '#' }: Pick<SubscribeAttempt, 'filter' | 'group'>): string {
   return `${group}/${filter}`;
 }

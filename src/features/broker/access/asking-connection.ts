@@ -4,13 +4,13 @@ import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
 import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
 import { findTopicError, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
-import type { AskedRights, FilterWish } from './asked-rights.js';
+import type { AuthorizerPermissions, SubscribeAttempt } from './asked-rights.js';
 import type { MessageThrottle } from './message-throttle.js';
 import type { TopicMount } from '../topic-mount.js';
 
-export interface AskingDeps {
+export interface BufferingConnectionDeps {
   readonly connection: PacketConnection;
-  readonly asked: AskedRights | undefined;
+  readonly asked: AuthorizerPermissions | undefined;
   readonly throttle: MessageThrottle | undefined;
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
@@ -25,10 +25,10 @@ export interface AskingDeps {
   readonly mount?: TopicMount | undefined;
 }
 
-/** The client behind an `AskingConnection`. */
-export interface AskingClient {
+/** The client behind an `BufferingConnection`. */
+export interface BufferedClient {
   readonly handlers: PacketHandlers;
-  readonly subscriptions: () => Iterable<FilterWish>;
+  readonly subscriptions: () => Iterable<SubscribeAttempt>;
   /** Called after filters were authorized, which may change the topics that the client can read. */
   readonly onRulings: () => void;
   /** Called if the authorizer has failed. It MUST end the connection. */
@@ -57,11 +57,11 @@ interface HeldPacket {
  * - `waiting`: the client takes no packet until it calls `proceed`.
  * - `over`: stopped for good, and the buffer is dropped.
  */
-export class AskingConnection implements PacketConnection {
+export class BufferingConnection implements PacketConnection {
   readonly remote: string;
   readonly scheme: string;
   readonly certificate: PacketConnection['certificate'];
-  readonly #deps: AskingDeps;
+  readonly #deps: BufferingConnectionDeps;
   readonly #aliases: IncomingAliases;
   readonly #held: HeldPacket[] = [];
   readonly #onDue = (): void => {
@@ -69,12 +69,12 @@ export class AskingConnection implements PacketConnection {
     this.#resume();
   };
   #heldBytes = 0;
-  #client: AskingClient | undefined;
+  #client: BufferedClient | undefined;
   #state: 'ready' | 'throttled' | 'asking' | 'waiting' | 'over' = 'ready';
   /** The callback of `finish`. Set from the close of the connection until the buffer is empty. */
   #onDone: (() => void) | undefined;
 
-  constructor(deps: AskingDeps) {
+  constructor(deps: BufferingConnectionDeps) {
     this.#deps = deps;
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
     // Always accept an alias here. The client tracks the same aliases, and enforces the memory limit.
@@ -97,7 +97,7 @@ export class AskingConnection implements PacketConnection {
     return this.#held.length > 0 || this.#deps.connection.hasBacklog;
   }
 
-  open(client: AskingClient): void {
+  open(client: BufferedClient): void {
     this.#client = client;
   }
 
@@ -116,7 +116,7 @@ export class AskingConnection implements PacketConnection {
       return 'stop';
     }
     const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
-    if (isNext && this.#count(bytes)) return this.#give(bytes, false);
+    if (isNext && this.#admit(bytes)) return this.#deliver(bytes, false);
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
@@ -148,7 +148,7 @@ export class AskingConnection implements PacketConnection {
 
   dropBacklog(): void {
     this.#deps.connection.dropBacklog();
-    if (this.#held.length > 0) this.#giveUp();
+    if (this.#held.length > 0) this.#dropBuffered();
   }
 
   admit(limits: PacketLimits): void {
@@ -192,25 +192,25 @@ export class AskingConnection implements PacketConnection {
   }
 
   /** Charges a packet to the throttle. Returns false if it must wait. */
-  #count(bytes: Uint8Array): boolean {
+  #admit(bytes: Uint8Array): boolean {
     if (this.#deps.throttle?.admit(bytes, this.#onDue) !== false) return true;
     this.#state = 'throttled';
     this.excuseSilence(true);
     return false;
   }
 
-  #give(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
+  #deliver(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     const handlers = this.#client?.handlers;
-    const answer = (isLarge ? handlers?.onLarge(bytes) : handlers?.onPacket(bytes)) ?? 'stop';
-    if (answer === 'stop') this.#stop();
-    else if (answer === 'wait' && this.#state === 'ready') this.#state = 'waiting';
-    return answer;
+    const result = (isLarge ? handlers?.onLarge(bytes) : handlers?.onPacket(bytes)) ?? 'stop';
+    if (result === 'stop') this.#stop();
+    else if (result === 'wait' && this.#state === 'ready') this.#state = 'waiting';
+    return result;
   }
 
   /** Drops all buffered packets except a final DISCONNECT, which decides whether the will is published. */
-  #giveUp(): void {
+  #dropBuffered(): void {
     const last = this.#held.at(-1);
-    if (last?.bytes[0] === 0xe0) this.#give(last.bytes, last.isLarge);
+    if (last?.bytes[0] === 0xe0) this.#deliver(last.bytes, last.isLarge);
     this.#stop();
   }
 
@@ -223,7 +223,7 @@ export class AskingConnection implements PacketConnection {
 
   #settle(): void {
     const onDone = this.#onDone;
-    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#giveUp();
+    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#dropBuffered();
     if (this.#held.length > 0) return;
     this.#onDone = undefined;
     onDone?.();
@@ -233,45 +233,45 @@ export class AskingConnection implements PacketConnection {
     const client = this.#client;
     if (client === undefined) return;
     for (let next = this.#held[0]; next !== undefined && this.#state === 'ready'; next = this.#held[0]) {
-      const mayPass = next.isCounted || this.#count(next.bytes);
+      const mayPass = next.isCounted || this.#admit(next.bytes);
       next.isCounted = true;
       if (!mayPass) return;
-      const answered = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
+      const prepared = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
       next.isPrepared = true;
-      if (answered !== undefined) {
+      if (prepared !== undefined) {
         this.#state = 'asking';
-        void answered.then((isAnswered) => this.#onAnswer(isAnswered, client));
+        void prepared.then((isPrepared) => this.#onPrepared(isPrepared, client));
         return;
       }
       this.#held.shift();
       this.#deps.count(-heldCost);
       this.#heldBytes -= next.bytes.length;
-      this.#give(next.bytes, next.isLarge);
+      this.#deliver(next.bytes, next.isLarge);
     }
   }
 
-  #onAnswer(isAnswered: boolean, client: AskingClient): void {
+  #onPrepared(isPrepared: boolean, client: BufferedClient): void {
     if (this.#state !== 'asking') return;
-    if (isAnswered) this.#resume();
+    if (isPrepared) this.#resume();
     else client.onFailure();
   }
 
   /** Fetches the authorizer's decisions for a packet. An invalid packet needs none: the client rejects it. */
-  #prepare(bytes: Uint8Array, client: AskingClient): Promise<boolean> | undefined {
+  #prepare(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
     const { asked, level, filtersMax, mount } = this.#deps;
     if (asked === undefined) return undefined;
     const read = readPacket(bytes, level, false, 10 * filtersMax);
     if (typeof read === 'string') return undefined;
     const packet = mount?.mount(read) ?? read;
     if (packet.kind === 'subscribe') {
-      const wanted = packet.filters.slice(0, filtersMax).flatMap(({ filter, qos }) => {
+      const requested = packet.filters.slice(0, filtersMax).flatMap(({ filter, qos }) => {
         const parsed = parseFilter(filter);
         return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
       });
       // Stay synchronous without a request. Otherwise many such packets would run as microtasks and starve the event
       // loop.
-      if (wanted.length === 0) return undefined;
-      return asked.prepareFilters(wanted, client.subscriptions()).finally(client.onRulings);
+      if (requested.length === 0) return undefined;
+      return asked.prepareFilters(requested, client.subscriptions()).finally(client.onRulings);
     }
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);

@@ -5,10 +5,10 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { hashText } from '../../../base/hash.js';
 
 /** An account whose persistent sessions must be checked, with a hash of its current permissions. */
-export type ChangedAccount = readonly [user: string, rightsHash: number];
+export type ChangedAccount = readonly [user: string, permissionsHash: number];
 
 const accountsMax = 10_000;
-const keepMs = 600_000;
+const retentionMs = 600_000;
 
 /**
  * Tracks the accounts that have recently lost a permission. A newly started broker has not seen those changes, but may
@@ -30,7 +30,7 @@ export class ChangedAccounts {
 
   /** Whether this node has itself seen a recent change of the account. */
   has(user: string): boolean {
-    return this.#clock.now() - (this.#changedAt.get(user) ?? -Infinity) < keepMs;
+    return this.#clock.now() - (this.#changedAt.get(user) ?? -Infinity) < retentionMs;
   }
 
   list(): readonly ChangedAccount[] {
@@ -41,8 +41,8 @@ export class ChangedAccounts {
    * Returns the account's permissions, or `undefined` if this node has a different version. That version may be
    * outdated, and must not end a session.
    */
-  findPermissions([user, rightsHash]: ChangedAccount): SessionRights | undefined {
-    const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === rightsHash;
+  findPermissions([user, permissionsHash]: ChangedAccount): SessionRights | undefined {
+    const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === permissionsHash;
     return isKnown ? this.#access.principalOf(user, 'translates-tenants') : undefined;
   }
 

@@ -11,21 +11,21 @@ import {
   type BrokerGrant,
   type BrokerRights,
 } from '../access.js';
-import { askAccess, askExchange } from '../ask-access.js';
-import type { AskStep } from '../auth-exchange.js';
+import { callLogin, callExchange } from '../ask-access.js';
+import type { NextAuthStep } from '../auth-exchange.js';
 import type { BrokerCounters } from '../broker-counters.js';
-import { AskedRights, type Authorizer } from './asked-rights.js';
+import { AuthorizerPermissions, type Authorizer } from './asked-rights.js';
 import { OwnedNames } from './owned-names.js';
 import { DenyList } from './deny-list.js';
 import type { ClientNames } from './topic-rules.js';
-import { admissionToGrants, type Admitted, keepPass, type Login, type Verdict } from './admitted.js';
+import { admissionToGrants, type Admitted, attachPass, type Login, type Verdict } from './admitted.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findTenant, readLoginName, tenantName, toClusterName } from '../../../base/tenant-names.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
-import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
+import { guardLogin, type ThrottledLogin } from '../../devices/api/limit-guesses.js';
 
 export interface ClientGateDeps {
   readonly clock: Clock;
@@ -122,13 +122,13 @@ export class ClientGate {
   authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
     if (this.#isDenied(attempt)) return banned;
     if (this.verifiesUsers && attempt.password !== undefined) {
-      return this.#guard(attempt, () => this.#askLogins(attempt));
+      return this.#guard(attempt, () => this.#runLogins(attempt));
     }
-    return this.verifiesUsers ? this.#askLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
+    return this.verifiesUsers ? this.#runLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
   }
 
   /** Begins an exchange of enhanced authentication. Returns `undefined` for an unknown method. */
-  beginExchange(method: string, attempt: ConnectAttempt): AskStep | undefined {
+  beginExchange(method: string, attempt: ConnectAttempt): NextAuthStep | undefined {
     const { authMethods = {} } = this.#deps;
     const begin = Object.hasOwn(authMethods, method) ? authMethods[method] : undefined;
     if (begin === undefined) return undefined;
@@ -138,7 +138,7 @@ export class ClientGate {
       if (this.#isDenied(attempt)) return banned;
       // The secret is in the exchange, so the password cannot identify a repeated attempt.
       const step = await this.#guard({ ...attempt, password: undefined }, () =>
-        askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
+        callExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
       if (step.kind === 'continue') return step;
       return { ...this.#completeHook(step, attempt, since), ...('data' in step && { data: step.data }) };
@@ -152,20 +152,20 @@ export class ClientGate {
       : denyList.deniesBeforeLogin(attempt);
   }
 
-  #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
+  #guard<Result>(attempt: ConnectAttempt, check: () => Promise<Result>): Promise<Result | ThrottledLogin> {
     const { guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
     if (guesses === undefined) return check();
     const hidesAccount = mayBeToken?.(attempt.user ?? '');
     return guardLogin(guesses, 'mqtt', { ...attempt, hidesAccount, isClientName: !findsSecretsByUser }, check);
   }
 
-  async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {
+  async #runLogins(attempt: ConnectAttempt): Promise<Verdict> {
     const since = this.revocations.count;
     for (const login of this.#deps.logins ?? []) {
-      const answer = await askAccess(login, attempt, this.#log);
-      if (answer.kind === 'next') continue;
+      const result = await callLogin(login, attempt, this.#log);
+      if (result.kind === 'next') continue;
       const isHook = this.#deps.hooks?.has(login) === true;
-      return isHook ? this.#completeHook(answer, attempt, since) : this.#complete(answer, attempt, since);
+      return isHook ? this.#completeHook(result, attempt, since) : this.#complete(result, attempt, since);
     }
     return unknown;
   }
@@ -184,26 +184,29 @@ export class ClientGate {
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
     if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return unknown;
     const names = { clientId, user, remote };
-    const asked = 'principal' in admission ? undefined : this.#findAsked(admission, names);
+    const permissions = 'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
     const principal =
       'principal' in admission
         ? admission.principal
-        : this.#toPrincipal({ ...asked?.permissions, ...admission }, names, since);
+        : this.#toPrincipal({ ...permissions?.permissions, ...admission }, names, since);
     // The login was changed during the check. The client's next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
     // Fast path: most logins add nothing, and the spread below is slow when thousands of clients connect together.
-    if ((admission.user ?? untilMs ?? asked) === undefined) return { kind: 'admitted', principal };
-    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked }) };
+    if ((admission.user ?? untilMs ?? permissions) === undefined) return { kind: 'admitted', principal };
+    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked: permissions }) };
   }
 
   /**
    * Creates the authorizer's state for a client, unless its login specifies both the publish and the subscribe
    * permissions.
    */
-  #findAsked({ mayPublish, maySubscribe }: BrokerGrant, client: ClientNames): AskedRights | undefined {
+  #findAuthorizerPermissions(
+    { mayPublish, maySubscribe }: BrokerGrant,
+    client: ClientNames,
+  ): AuthorizerPermissions | undefined {
     const { authorizer, clock, defaultPermissions } = this.#deps;
     if (authorizer === undefined || (mayPublish !== undefined && maySubscribe !== undefined)) return undefined;
-    return new AskedRights({ clock, authorizer, client, rest: defaultPermissions?.(client) });
+    return new AuthorizerPermissions({ clock, authorizer, client, rest: defaultPermissions?.(client) });
   }
 
   #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {
@@ -218,7 +221,7 @@ export class ClientGate {
       ...(user !== undefined &&
         this.verifiesUsers && { revoked: this.revocations.signalOf(user, since, pass?.secretSinceMs) }),
     });
-    return keepPass(principal, pass);
+    return attachPass(principal, pass);
   }
 }
 

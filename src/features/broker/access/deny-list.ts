@@ -119,7 +119,7 @@ export class DenyList {
     this.#records.set(key, record);
     if (earlier !== undefined) this.#toggle(earlier);
     this.#toggle(record);
-    const test = this.#mayCount(record) ? findTest(record) : undefined;
+    const test = this.#mayApply(record) ? findTest(record) : undefined;
     if (test === undefined) this.#tests.delete(key);
     else this.#tests.set(key, test);
     return true;
@@ -128,7 +128,7 @@ export class DenyList {
   /** Removes rules that ended long ago, and returns their keys. */
   sweep(): readonly string[] {
     const keys: string[] = [];
-    for (const key of this.#tests.keys()) if (!this.#mayCount(this.#records.get(key))) this.#tests.delete(key);
+    for (const key of this.#tests.keys()) if (!this.#mayApply(this.#records.get(key))) this.#tests.delete(key);
     for (const [key, record] of this.#records) {
       if (!this.#isOutdated(record)) continue;
       this.#records.delete(key);
@@ -162,20 +162,20 @@ export class DenyList {
    * Whether a rule may still become active. One that has expired only by a suspect clock applies again when that clock
    * is corrected.
    */
-  #mayCount(record: DenyRecord | undefined): boolean {
+  #mayApply(record: DenyRecord | undefined): boolean {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > cautiousMs(this.#clock));
   }
 
   #isOutdated(record: DenyRecord): boolean {
     const nowMs = cautiousMs(this.#clock);
-    return record.untilMs !== undefined && record.untilMs <= nowMs && nowMs - record.changedMs > rememberMs;
+    return record.untilMs !== undefined && record.untilMs <= nowMs && nowMs - record.changedMs > retentionMs;
   }
 }
 
 const recordsMax = 100_000;
 const testsMax = 1000;
 /** How long ended rules are retained. A node that is offline for longer can bring a removed rule back. */
-const rememberMs = 30 * 86_400_000;
+const retentionMs = 30 * 86_400_000;
 const kinds = ['client', 'user', 'address', 'client-pattern', 'user-pattern'] as const;
 
 /** Returns the canonical key of a target, which is the same for all notations of an address. */
@@ -190,15 +190,15 @@ export function readDenyRecord(given: unknown): DenyRecord {
     readField(given, name),
   );
   const by = kinds.find((kind) => kind === readField(given, 'by'));
-  if (by === undefined) throw fault(`by is one of ${kinds.join(', ')}`);
-  if (!isText(value)) throw fault('the value is a string of 1 to 1024 characters');
+  if (by === undefined) throw entryError(`by is one of ${kinds.join(', ')}`);
+  if (!isText(value)) throw entryError('the value is a string of 1 to 1024 characters');
   if (by === 'address' && findIpRange(value) === undefined) {
-    throw fault(`${value} is not an IP address or a range such as 10.0.0.0/8`);
+    throw entryError(`${value} is not an IP address or a range such as 10.0.0.0/8`);
   }
   if (!isTime(changedMs) || !(untilMs === undefined || isTime(untilMs))) {
-    throw fault('the end is a time in milliseconds since 1970');
+    throw entryError('the end is a time in milliseconds since 1970');
   }
-  if (reason !== undefined && !isText(reason)) throw fault('the reason is a string of 1 to 1024 characters');
+  if (reason !== undefined && !isText(reason)) throw entryError('the reason is a string of 1 to 1024 characters');
   return {
     by,
     value,
@@ -208,7 +208,7 @@ export function readDenyRecord(given: unknown): DenyRecord {
   };
 }
 
-function fault(text: string): ClusterError {
+function entryError(text: string): ClusterError {
   return new ClusterError('invalid-options', `entry of the deny list: ${text}`);
 }
 

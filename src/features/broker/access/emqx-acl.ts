@@ -47,7 +47,7 @@ function readRule(term: Term): EmqxRule {
   const items = term.kind === 'tuple' ? term.items : [];
   const [permission = term, who, what, topics] = items;
   const allows = atomOf(permission) === 'allow';
-  if (items.length > 0 && !allows && atomOf(permission) !== 'deny') throw fault(permission, 'allow or deny');
+  if (items.length > 0 && !allows && atomOf(permission) !== 'deny') throw termError(permission, 'allow or deny');
   if (items.length === 2 && atomOf(who) === 'all') {
     return { isFor: () => true, rules: [{ allows, action: 'all', levels: ['#'], match: 'any' }] };
   }
@@ -56,7 +56,7 @@ function readRule(term: Term): EmqxRule {
   }
   const action = actions.get(atomOf(what));
   if (action === undefined) {
-    throw fault(what, `publish, subscribe or all${what.kind === 'tuple' ? ' without qos and retain' : ''}`);
+    throw termError(what, `publish, subscribe or all${what.kind === 'tuple' ? ' without qos and retain' : ''}`);
   }
   const rules = (topics.kind === 'list' ? topics.items : [topics]).map((topic) => readTopic(topic, allows, action));
   return { isFor: readWho(who), rules };
@@ -70,9 +70,9 @@ function readTopic(term: Term, allows: boolean, action: TopicRule['action']): To
   const isExact = tag === 'eq' || filter !== written;
   const levels = findLevels(filter);
   // Reject a group, which would be dropped, so that the rule would match more subscriptions than it names.
-  if (levels?.join('/') !== filter) throw fault(term, 'a topic filter without a group');
+  if (levels?.join('/') !== filter) throw termError(term, 'a topic filter without a group');
   if (!isExact && filter.replaceAll(placeholders, '').includes('${')) {
-    throw fault(term, `no other placeholder than \${username} and \${clientid}`);
+    throw termError(term, `no other placeholder than \${username} and \${clientid}`);
   }
   return { allows, action, levels, match: isExact ? 'exact' : 'whole' };
 }
@@ -94,14 +94,14 @@ function readWho(term: Term): EmqxRule['isFor'] {
     const parts = value.items.map(readWho);
     return (client) => parts[tag === 'and' ? 'every' : 'some']((isFor) => isFor(client));
   }
-  throw fault(term, "all, or a pair with username, clientid, ipaddr, ipaddrs, 'and' or 'or'");
+  throw termError(term, "all, or a pair with username, clientid, ipaddr, ipaddrs, 'and' or 'or'");
 }
 
 function readAddresses(terms: readonly Term[]): EmqxRule['isFor'] {
   const expected = 'an IP address, or a range such as "10.0.0.0/8"';
   const ranges = terms.map((term) => {
     const range = findIpRange(readText(term, expected));
-    if (range === undefined) throw fault(term, expected);
+    if (range === undefined) throw termError(term, expected);
     return range;
   });
   return ({ remote = '' }) => {
@@ -126,7 +126,7 @@ function readName(term: Term): Pattern {
 }
 
 function readText(term: Term, expected: string): string {
-  if (term.kind !== 'text') throw fault(term, expected);
+  if (term.kind !== 'text') throw termError(term, expected);
   return term.text;
 }
 
@@ -140,12 +140,12 @@ function pairOf(term: Term): readonly [string | undefined, Term] {
   return [atomOf(tag), value];
 }
 
-function fault(term: Term, expected: string): Error {
-  return lineError(term.line, `${expected}, not ${termToText(term).slice(0, 100)}`);
+function termError(term: Term, expected: string): Error {
+  return lineError(term.line, `${expected}, not ${termToString(term).slice(0, 100)}`);
 }
 
-function termToText(term: Term): string {
+function termToString(term: Term): string {
   if ('text' in term) return term.kind === 'text' ? JSON.stringify(term.text) : term.text;
-  const items = term.items.map(termToText).join(', ');
+  const items = term.items.map(termToString).join(', ');
   return term.kind === 'tuple' ? `{${items}}` : `[${items}]`;
 }

@@ -25,12 +25,12 @@ function readTerm(tokens: Tokens, depth: number): Term {
   if (tokens.accept('{')) return { kind: 'tuple', line, items: readItems(tokens, '}', depth + 1) };
   if (tokens.accept('[')) return { kind: 'list', line, items: readItems(tokens, ']', depth + 1) };
   if (tokens.accept('<<')) {
-    const text = readText(tokens);
+    const text = readString(tokens);
     if (tokens.accept('/')) tokens.expect('utf8', 'utf8');
     tokens.expect('>>', '>>');
     return { kind: 'text', line, text };
   }
-  if (next.startsWith('"')) return { kind: 'text', line, text: readText(tokens) };
+  if (next.startsWith('"')) return { kind: 'text', line, text: readString(tokens) };
   if (next.startsWith("'")) return { kind: 'atom', line, text: tokens.takeQuoted() };
   if (next === '#') throw tokens.error('% before a comment');
   if (!/^[a-z\d]/.test(next)) throw tokens.error('a word in lower case, a string in straight quotes, { or [');
@@ -48,7 +48,7 @@ function readItems(tokens: Tokens, end: string, depth: number): readonly Term[] 
 }
 
 /** Reads a string. Adjacent string literals are concatenated. */
-function readText(tokens: Tokens): string {
+function readString(tokens: Tokens): string {
   let text = '';
   while (tokens.next.startsWith('"')) text += tokens.takeQuoted();
   return text;

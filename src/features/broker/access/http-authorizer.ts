@@ -4,7 +4,7 @@ import { LimitedLog } from '../../../base/limited-log.js';
 import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
 import type { AuthorizerOptions } from './access-options.js';
-import type { Authorizer, Ruling } from './asked-rights.js';
+import type { Authorizer, AuthorizerDecision } from './asked-rights.js';
 import { brokerMetrics } from '../broker-metrics.js';
 
 /**
@@ -19,17 +19,17 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
   const http = new HttpClient({ answerBytesMax: 65_536, socketsMax: 256, resends: true });
   deps.onStop(() => http.close());
   const log = new LimitedLog(logger, clock);
-  const count = (result: Ruling | 'failed'): void => brokerMetrics.authorizer.in(metrics, { result }).add();
-  const ask: Authorizer['authorize'] = async ({ clientId, user = '', remote = '' }, question) => {
+  const count = (result: AuthorizerDecision | 'failed'): void => brokerMetrics.authorizer.in(metrics, { result }).add();
+  const authorize: Authorizer['authorize'] = async ({ clientId, user = '', remote = '' }, request) => {
     const body = JSON.stringify({
       clientid: clientId,
       username: user,
       peerhost: findAddress(remote)?.host,
-      ...question,
+      ...request,
     });
     try {
       const signal = AbortSignal.timeout(timeoutMs);
-      const ruling = readRuling(
+      const ruling = readDecision(
         await http.request({ ...urlToRequest(url, headers, tls()), method: 'POST', body, signal }),
       );
       count(ruling);
@@ -40,14 +40,14 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
       return undefined;
     }
   };
-  return { cacheMs, cacheMax, authorize: ask };
+  return { cacheMs, cacheMax, authorize };
 }
 
 /**
  * Parses a response, and throws for a failure. EMQX treats a failure as `ignore`, but then an outage would allow what
  * the service denies.
  */
-function readRuling({ status, text }: HttpResponse): Ruling {
+function readDecision({ status, text }: HttpResponse): AuthorizerDecision {
   if (status === 204) return 'allow';
   if (status === 401 || status === 403) return 'deny';
   const result = status === 200 ? readField(JSON.parse(text), 'result') : undefined;

@@ -13,7 +13,7 @@ export interface ThrottleDeps {
 
 /** Minimum wait for a tenant's time slice that is reported as throttling. Shorter waits occur in every burst. */
 const reportedWaitMs = 200;
-const behindText = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
+const behindReason = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
 /** Number of short pauses that are combined into one. */
 const joinedPausesMax = 16;
 /** A pause of at least this length is never combined with later ones. */
@@ -134,7 +134,7 @@ export class MessageThrottle {
     const sinceMs = context.clock.now();
     const pass = (): void => {
       this.#pause = undefined;
-      if (context.clock.now() - sinceMs >= reportedWaitMs) context.reports.add('throttled', clientId, behindText);
+      if (context.clock.now() - sinceMs >= reportedWaitMs) context.reports.add('throttled', clientId, behindReason);
       turns.count(tenant, 1);
       onDue();
     };

@@ -40,8 +40,8 @@ function matchesSome(patterns: readonly string[] | undefined, user: string | und
     if (pattern.includes(placeholder) && (user ?? '') === '') return false;
     // Substitute the user after splitting, so that a `*` in the user name is not a wildcard.
     const matches = (spelling: string): boolean =>
-      matchesPieces(
-        pattern.split('*').map((piece) => piece.split(placeholder).join(spelling)),
+      matchesWildcardParts(
+        pattern.split('*').map((part) => part.split(placeholder).join(spelling)),
         name,
       );
     // A tenant's device also matches by its name without the tenant.
@@ -50,13 +50,13 @@ function matchesSome(patterns: readonly string[] | undefined, user: string | und
 }
 
 /** Matches a name against a wildcard pattern that was split at its stars. */
-export function matchesPieces([first = '', ...rest]: readonly string[], name: string): boolean {
+export function matchesWildcardParts([first = '', ...rest]: readonly string[], name: string): boolean {
   const last = rest.pop();
   if (last === undefined) return name === first;
   let at = name.startsWith(first) ? first.length : -1;
-  for (const piece of rest) {
-    const found = at < 0 ? -1 : name.indexOf(piece, at);
-    at = found < 0 ? -1 : found + piece.length;
+  for (const part of rest) {
+    const found = at < 0 ? -1 : name.indexOf(part, at);
+    at = found < 0 ? -1 : found + part.length;
   }
   return at >= 0 && name.slice(at).endsWith(last);
 }

@@ -27,7 +27,7 @@ export function findLevels(filter: string): readonly string[] | undefined {
 }
 
 /** Converts rules to permissions. The first matching rule decides, and the default is to deny. */
-export function rulesToRights(rules: () => readonly TopicRule[]): Required<BrokerRights> {
+export function rulesToPermissions(rules: () => readonly TopicRule[]): Required<BrokerRights> {
   const decide = (use: Use, topic: string): boolean => {
     const action = use === 'publish' ? use : 'subscribe';
     const levels = topic.split('/');
@@ -81,11 +81,11 @@ export function fillRule(rule: TopicRule, placeholder: RegExp, { clientId, user 
  * Parses the ACL from a token, a service or a table: `[{ permission, action, topic }]` or `{ pub, sub, all }`. Throws
  * for an invalid rule, or for too many.
  */
-export function aclToRights(acl: unknown, names: ClientNames): BrokerRights {
+export function aclToPermissions(acl: unknown, names: ClientNames): BrokerRights {
   const rows: readonly unknown[] = Array.isArray(acl) ? acl : listsToRows(acl);
   if (rows.length > rulesMax) throw new RangeError(`a client has at most ${rulesMax} rules`);
   const rules = rows.flatMap((row) => fillRule(rowToRule(row), /\$\{(?:(clientid)|username)\}/g, names));
-  return rulesToRights(() => rules);
+  return rulesToPermissions(() => rules);
 }
 
 const rulesMax = 1000;

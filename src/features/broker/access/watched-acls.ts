@@ -2,7 +2,14 @@ import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import type { BrokerRights } from '../access.js';
 import type { Broker } from '../broker.js';
 import type { SessionTest } from '../cluster/revoked-sessions.js';
-import { type AclFile, aclFileToRights, findLostFilters, findLostWills, readAclFile, rulesToText } from './acl-file.js';
+import {
+  type AclFile,
+  aclFileToPermissions,
+  findLostFilters,
+  findLostWills,
+  readAclFile,
+  rulesToString,
+} from './acl-file.js';
 import type { ClientGate } from './client-gate.js';
 import type { ClientNames } from './topic-rules.js';
 
@@ -15,7 +22,7 @@ export interface AclDeps {
 }
 
 /** Returns a client's permissions according to one ACL file. */
-export type AclRights = (client: ClientNames) => Required<BrokerRights>;
+export type AclPermissions = (client: ClientNames) => Required<BrokerRights>;
 
 /**
  * Loads the ACL files of a broker and watches them for changes. Clients whose rules have changed are disconnected,
@@ -23,27 +30,28 @@ export type AclRights = (client: ClientNames) => Required<BrokerRights>;
  */
 export class WatchedAcls {
   readonly #deps: AclDeps;
-  readonly #byPath = new Map<string | undefined, AclRights>();
+  readonly #byPath = new Map<string | undefined, AclPermissions>();
 
   constructor(deps: AclDeps) {
     this.#deps = deps;
   }
 
   /** Loads a file, once for all listeners that use it. Rejects with `invalid-options`. */
-  async open(path: string): Promise<AclRights> {
+  async open(path: string): Promise<AclPermissions> {
     const known = this.#byPath.get(path);
     if (known !== undefined) return known;
     const { files, findBroker } = this.#deps;
     let file = readAclFile('');
     const current = (): AclFile => file;
-    const rights: AclRights = (client) => aclFileToRights(current, client);
+    const permissions: AclPermissions = (client) => aclFileToPermissions(current, client);
     const read = (text: string): void => {
       const before = file;
       file = readAclFile(text);
       findBroker()?.endStored('will', findLostWills(before, file));
       findBroker()?.revoke(
         (client) =>
-          client.gate.defaultPermissions === rights && rulesToText(before, client) !== rulesToText(file, client),
+          client.gate.defaultPermissions === permissions &&
+          rulesToString(before, client) !== rulesToString(file, client),
         { why: 'its rights have changed', keepsSessions: true },
       );
     };
@@ -53,8 +61,8 @@ export class WatchedAcls {
       findBroker()?.endStored('session', (session) => hasLost(session) && !this.#fitsSomeListener(session));
       settled = file;
     });
-    this.#byPath.set(path, rights);
-    return rights;
+    this.#byPath.set(path, permissions);
+    return permissions;
   }
 
   /**
@@ -63,8 +71,8 @@ export class WatchedAcls {
    */
   #fitsSomeListener(session: Parameters<SessionTest>[0]): boolean {
     return [...this.#deps.gates.values()].some((path) => {
-      const rights = this.#byPath.get(path)?.(session);
-      return session.filters().every(({ filter, group }) => rights?.maySubscribe(filter, group) !== false);
+      const permissions = this.#byPath.get(path)?.(session);
+      return session.filters().every(({ filter, group }) => permissions?.maySubscribe(filter, group) !== false);
     });
   }
 }

@@ -27,35 +27,35 @@ export function createAdmissionLayer(
 ): Layer {
   const waiting = logins.createHandshakeQueue();
   let passed = 0;
-  const plan = (): void => alarm.set(clock.now() + (logins.isCrowded ? crowdedCheckMs : handshakeRotationMs));
+  const schedule = (): void => alarm.set(clock.now() + (logins.isCrowded ? crowdedCheckMs : handshakeRotationMs));
   const mayPass = (): boolean => passed < passesPerRotation && !logins.isCrowded;
   const alarm = new Alarm(clock, () => {
     for (passed = 0; waiting.size > 0 && mayPass(); passed += 1) waiting.take(clock.now())?.begin();
-    if (waiting.size + passed > 0) plan();
+    if (waiting.size + passed > 0) schedule();
   });
   return (arrival, { pass }) => {
     if (waiting.size === 0 && mayPass()) {
       passed += 1;
-      plan();
+      schedule();
       return pass(arrival);
     }
     // Read while waiting, because a stream reports its end only if it is read. A connection is queued at its first
     // bytes, so a silent one is never scheduled.
     const { stream, remote } = arrival;
     const hello = new ByteWriter();
-    const hear = (chunk: Uint8Array): void => {
+    const onData = (chunk: Uint8Array): void => {
       hello.bytes(chunk);
       if (hello.length > helloBytesMax) stream.pause();
       if (hello.length > chunk.length) return;
       waiting.add(client, clock.now());
-      plan();
+      schedule();
     };
     const forget = (): void => void waiting.delete(client);
     const begin = (): void => {
-      stream.off('data', hear).off('end', forget).off('close', forget).pause().unshift(hello.view());
+      stream.off('data', onData).off('end', forget).off('close', forget).pause().unshift(hello.view());
       pass(arrival);
     };
     const client: PendingLogin = { remote, begin };
-    stream.on('data', hear).on('end', forget).on('close', forget).resume();
+    stream.on('data', onData).on('end', forget).on('close', forget).resume();
   };
 }

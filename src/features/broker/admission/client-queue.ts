@@ -2,41 +2,41 @@ import { OverloadQueue } from '../../../base/collections/overload-queue.js';
 import { remoteToSource } from '../../../base/ip-range.js';
 
 /** Number of waiting clients per address in the first queue. Further ones go to the second. */
-const fewPerSource = 4;
+const lightClientsPerSourceMax = 4;
 
 /**
  * Clients that wait for admission. It alternates between two adaptive LIFO queues, so that one address with very many
  * clients cannot starve the others.
  */
 export class ClientQueue<Client extends { readonly remote: string }> {
-  readonly #ofFew = new OverloadQueue<Client>();
-  readonly #ofMany = new OverloadQueue<Client>();
+  readonly #light = new OverloadQueue<Client>();
+  readonly #heavy = new OverloadQueue<Client>();
   readonly #countBySource = new Map<string, number>();
-  #isTurnOfFew = false;
+  #isLightTurn = false;
 
   get size(): number {
-    return this.#ofFew.size + this.#ofMany.size;
+    return this.#light.size + this.#heavy.size;
   }
 
   get oldest(): OverloadQueue<Client>['oldest'] {
-    const [few, many] = [this.#ofFew.oldest, this.#ofMany.oldest];
-    return (few?.sinceMs ?? Infinity) < (many?.sinceMs ?? Infinity) ? few : many;
+    const [light, heavy] = [this.#light.oldest, this.#heavy.oldest];
+    return (light?.sinceMs ?? Infinity) < (heavy?.sinceMs ?? Infinity) ? light : heavy;
   }
 
   add(client: Client, nowMs: number): void {
-    (this.#count(client, 1) > fewPerSource ? this.#ofMany : this.#ofFew).add(client, nowMs);
+    (this.#count(client, 1) > lightClientsPerSourceMax ? this.#heavy : this.#light).add(client, nowMs);
   }
 
   /** Removes a client, and returns whether it was in the queue. */
   delete(client: Client): boolean {
-    const wasThere = this.#ofFew.delete(client) || this.#ofMany.delete(client);
+    const wasThere = this.#light.delete(client) || this.#heavy.delete(client);
     if (wasThere) this.#count(client, -1);
     return wasThere;
   }
 
   take(nowMs: number): Client | undefined {
-    this.#isTurnOfFew = this.#ofMany.size === 0 || (this.#ofFew.size > 0 && !this.#isTurnOfFew);
-    const client = (this.#isTurnOfFew ? this.#ofFew : this.#ofMany).take(nowMs);
+    this.#isLightTurn = this.#heavy.size === 0 || (this.#light.size > 0 && !this.#isLightTurn);
+    const client = (this.#isLightTurn ? this.#light : this.#heavy).take(nowMs);
     if (client !== undefined) this.#count(client, -1);
     return client;
   }

@@ -45,9 +45,9 @@ export class LoginQueue {
   readonly #queues = [this.#waiting];
   #limit = new LoginLimit();
   /** When a login last left `#waiting`. Infinite if none has since the limit was reset. */
-  #waitedMs = Infinity;
+  #lastDequeuedMs = Infinity;
   /** Start time of the newest login that succeeded without becoming overdue. */
-  #quickMs = -Infinity;
+  #lastTimelyStartMs = -Infinity;
   /** When an overdue login last lost its permit as a probe. */
   #probedMs = -Infinity;
   #lastDurationMs = 0;
@@ -56,10 +56,10 @@ export class LoginQueue {
   /** Until this time, messages count as late, and only `limitMin` logins run. */
   #backlogUntilMs = -Infinity;
   /**
-   * Number of messages that have arrived since the last outcome. `#unansweredSinceMs` is when the first of them did.
+   * Number of messages that have arrived since the last outcome. `#firstArrivalMs` is when the first of them did.
    */
-  #unansweredCount = 0;
-  #unansweredSinceMs = 0;
+  #arrivalCount = 0;
+  #firstArrivalMs = 0;
 
   /** `timeoutMs` is the time after which the listener closes a connection that has not been admitted. */
   constructor(clock: Clock, timeoutMs = Infinity) {
@@ -103,16 +103,16 @@ export class LoginQueue {
   add(login: PendingLogin): void {
     const now = this.#clock.now();
     if (this.#waiting.size === 0) {
-      if (now - this.#waitedMs > forgetMs) [this.#limit, this.#waitedMs] = [new LoginLimit(), Infinity];
-      if (this.#hasPlace) return this.#begin(login);
+      if (now - this.#lastDequeuedMs > forgetMs) [this.#limit, this.#lastDequeuedMs] = [new LoginLimit(), Infinity];
+      if (this.#hasPermit) return this.#begin(login);
     }
     this.#waiting.add(login, now);
-    this.#plan();
+    this.#schedule();
   }
 
   /** Removes a waiting login. A running one keeps its permit, because its password check continues. */
   cancel(login: PendingLogin): void {
-    if (this.#waiting.delete(login)) this.#waitedMs = this.#clock.now();
+    if (this.#waiting.delete(login)) this.#lastDequeuedMs = this.#clock.now();
   }
 
   /**
@@ -124,11 +124,12 @@ export class LoginQueue {
     if (beganMs === undefined) return;
     this.#running.delete(login);
     const now = this.#clock.now();
-    if (isAdmitted && now < beganMs + this.#limit.overdueMs) this.#quickMs = Math.max(this.#quickMs, beganMs);
+    if (isAdmitted && now < beganMs + this.#limit.overdueMs)
+      this.#lastTimelyStartMs = Math.max(this.#lastTimelyStartMs, beganMs);
     if (isAdmitted) this.#lastDurationMs = now - beganMs;
     if (this.#waiting.size === 0 || now < this.#backlogUntilMs) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);
-    this.#plan();
+    this.#schedule();
   }
 
   /**
@@ -136,9 +137,9 @@ export class LoginQueue {
    * reveal the backlog.
    */
   noteArrival(nowMs: number): void {
-    if (this.#unansweredCount === 0) this.#unansweredSinceMs = nowMs;
-    this.#unansweredCount += 1;
-    const isStalled = this.#unansweredCount > messageSample && nowMs - this.#unansweredSinceMs > messageWaitMsMax;
+    if (this.#arrivalCount === 0) this.#firstArrivalMs = nowMs;
+    this.#arrivalCount += 1;
+    const isStalled = this.#arrivalCount > messageSample && nowMs - this.#firstArrivalMs > messageWaitMsMax;
     if (isStalled) this.#backlogUntilMs = nowMs + messageWaitMsMax / 2;
   }
 
@@ -149,7 +150,7 @@ export class LoginQueue {
   noteOutcome(cameAtMs: number): void {
     const now = this.#clock.now();
     this.#messageWaitMs += (now - cameAtMs - this.#messageWaitMs) / messageSample;
-    this.#unansweredCount = 0;
+    this.#arrivalCount = 0;
     if (this.#messageWaitMs > messageWaitMsMax) this.#backlogUntilMs = now + messageWaitMsMax / 2;
   }
 
@@ -162,7 +163,7 @@ export class LoginQueue {
     return [{ kind: 'at-risk', subject: 'MQTT logins', message, remedy }];
   }
 
-  get #hasPlace(): boolean {
+  get #hasPermit(): boolean {
     return this.#running.size < (this.#clock.now() < this.#backlogUntilMs ? limitMin : this.#limit.limit);
   }
 
@@ -171,9 +172,9 @@ export class LoginQueue {
     login.begin();
   }
 
-  #plan(): void {
+  #schedule(): void {
     if (this.#waiting.size === 0) return;
-    if (this.#hasPlace) return this.#alarm.set(this.#clock.now());
+    if (this.#hasPermit) return this.#alarm.set(this.#clock.now());
     const [oldestMs = 0] = this.#running.values();
     this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
   }
@@ -195,19 +196,19 @@ export class LoginQueue {
     // It continues without a permit.
     for (const [login, beganMs] of this.#running) {
       if (now < beganMs + this.#limit.overdueMs) break;
-      if (beganMs >= this.#quickMs) {
+      if (beganMs >= this.#lastTimelyStartMs) {
         if (now < this.#probedMs + probeMs) break;
         this.#probedMs = now;
       }
       this.#running.delete(login);
     }
     this.#skipHopeless(now);
-    for (let count = 0; count < beginsPerTurn && this.#hasPlace; count += 1) {
+    for (let count = 0; count < beginsPerTurn && this.#hasPermit; count += 1) {
       const login = this.#waiting.take(now);
       if (login === undefined) break;
-      this.#waitedMs = now;
+      this.#lastDequeuedMs = now;
       this.#begin(login);
     }
-    this.#plan();
+    this.#schedule();
   }
 }

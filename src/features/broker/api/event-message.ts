@@ -71,8 +71,8 @@ const sharedOptions: readonly PublishOptions[] = [
 /** Converts the properties of a message to event headers. */
 export function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
-  const headers: Record<string, string> = Object.fromEntries(userProperties.filter(([name]) => !isOurs(name)));
-  if (!isObjectEnough(userProperties)) headers['mqtt-user-properties'] = JSON.stringify(userProperties);
+  const headers: Record<string, string> = Object.fromEntries(userProperties.filter(([name]) => !isReserved(name)));
+  if (!fitsPlainHeaders(userProperties)) headers['mqtt-user-properties'] = JSON.stringify(userProperties);
   if (payloadFormat !== undefined) headers['mqtt-payload-format'] = String(payloadFormat);
   if (contentType !== undefined) headers['mqtt-content-type'] = contentType;
   if (responseTopic !== undefined) headers['mqtt-response-topic'] = responseTopic;
@@ -84,7 +84,7 @@ export function propertiesToHeaders(properties: MessageProperties): Record<strin
  * Whether a name is reserved for scalebus. A user property with such a name does not become a header, but MQTT
  * subscribers still get it.
  */
-function isOurs(name: string): boolean {
+function isReserved(name: string): boolean {
   return name.startsWith('mqtt-') || isSystemHeader(name, 'client');
 }
 
@@ -92,10 +92,10 @@ function isOurs(name: string): boolean {
  * Whether plain headers can represent the user properties. False if that would lose their order or a repeated name, or
  * collide with a reserved header.
  */
-function isObjectEnough(properties: readonly UserProperty[]): boolean {
+function fitsPlainHeaders(properties: readonly UserProperty[]): boolean {
   const names = new Set(properties.map(([name]) => name));
   if (names.size !== properties.length) return false;
-  return properties.every(([name]) => !isOurs(name) && !/^\d+$/.test(name) && name !== '__proto__');
+  return properties.every(([name]) => !isReserved(name) && !/^\d+$/.test(name) && name !== '__proto__');
 }
 
 function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
@@ -108,7 +108,7 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
 /** Converts an event from a program or another node to a message. `payload`, if given, is its already encoded value. */
 export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs, payload?: Uint8Array): Message {
   const { headers, value } = event;
-  const qos = textToQos(headers['mqtt-qos']);
+  const qos = parseQos(headers['mqtt-qos']);
   const retain = headers['mqtt-retain'] === '1';
   const expiry = Number(headers['mqtt-expiry-ms'] ?? Number.NaN);
   return new Message({
@@ -156,7 +156,7 @@ function countBytes(value: unknown, depth: number): number {
   return count;
 }
 
-function textToQos(text: string | undefined): Qos {
+function parseQos(text: string | undefined): Qos {
   if (text === '1') return 1;
   return text === '2' ? 2 : 0;
 }
@@ -179,13 +179,13 @@ export function headersToProperties(headers: Readonly<Record<string, string>>): 
     else if (name === 'mqtt-response-topic') found.responseTopic = value;
     else if (name === 'mqtt-correlation-data') found.correlationData = hexToBytes(value);
   }
-  const ordered = textToPairs(headers['mqtt-user-properties']) ?? user;
+  const ordered = parseUserProperties(headers['mqtt-user-properties']) ?? user;
   if (ordered.length > 0) found.userProperties = ordered;
   return Object.keys(found).length === 0 ? undefined : found;
 }
 
 /** Parses the header `mqtt-user-properties`. It is validated, because a program can set it to anything. */
-function textToPairs(text: string | undefined): readonly UserProperty[] | undefined {
+function parseUserProperties(text: string | undefined): readonly UserProperty[] | undefined {
   if (text === undefined) return undefined;
   try {
     const parsed: unknown = JSON.parse(text);

@@ -3,11 +3,11 @@ import { ClusterError } from '../../../base/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { SortedPage } from '../../../base/collections/sorted-pages.js';
-import type { Answer, ClientReport, ClientSummary } from '../machine/slot/commands.js';
+import type { SlotResponse, ClientReport, ClientSummary } from '../machine/slot/commands.js';
 import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';
-import { type RetainedReader, unansweredError } from './retained-reader.js';
-import { answerToCode } from './slot-outbox.js';
+import { type RetainedReader, noResponseError } from './retained-reader.js';
+import { responseToCode } from './slot-outbox.js';
 import { readSorted } from './sorted-lists.js';
 
 /**
@@ -42,29 +42,29 @@ export class BrokerAdmin {
    */
   async reports(clientId: string): Promise<readonly (ClientReport & { readonly node: string })[]> {
     const { peers } = this.#cluster;
-    const asked = [peers.self, ...peers.others.keys()].map(async (node) => {
-      const answer = (await peers.request(node, { kind: 'reports', clientId }))?.answers[0];
-      return answer?.kind === 'reports' ? answer.reports.map((report) => Object.assign({ node }, report)) : [];
+    const requests = [peers.self, ...peers.others.keys()].map(async (node) => {
+      const response = (await peers.request(node, { kind: 'reports', clientId }))?.answers[0];
+      return response?.kind === 'reports' ? response.reports.map((report) => Object.assign({ node }, report)) : [];
     });
-    return (await Promise.all(asked)).flat().toSorted((one, other) => one.lastAt - other.lastAt);
+    return (await Promise.all(requests)).flat().toSorted((one, other) => one.lastAt - other.lastAt);
   }
 
   /** Adds the subscriptions and queue sizes of clean sessions, which only the node of each connection knows. */
   async #describe(all: readonly ClientSummary[]): Promise<readonly ClientSummary[]> {
     const clean = all.filter(({ isStored }) => !isStored);
-    const asked = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
+    const requests = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
       const clients = clean.filter(({ connection }) => connection.node === node);
-      const answer = (await this.#cluster.peers.request(node, { kind: 'describe', clients }))?.answers[0];
-      return answer?.kind === 'clients' ? answer.clients : [];
+      const response = (await this.#cluster.peers.request(node, { kind: 'describe', clients }))?.answers[0];
+      return response?.kind === 'clients' ? response.clients : [];
     });
-    const described = new Map((await Promise.all(asked)).flat().map((client) => [client.clientId, client]));
+    const described = new Map((await Promise.all(requests)).flat().map((client) => [client.clientId, client]));
     return all.map((client) => described.get(client.clientId) ?? client);
   }
 
   /** Disconnects a client. Returns false if it has no session. */
   async kick(clientId: string, endsSession: boolean): Promise<boolean> {
-    const code = answerToCode(await this.#cluster.request(clientId, { kind: 'kick', clientId, endsSession }));
-    if (code >= 0x80) throw unansweredError();
+    const code = responseToCode(await this.#cluster.request(clientId, { kind: 'kick', clientId, endsSession }));
+    if (code >= 0x80) throw noResponseError();
     return code === codes.success;
   }
 
@@ -83,22 +83,22 @@ export class BrokerAdmin {
       throw new ClusterError('invalid-topic', 'the broker writes the topics below $SYS itself');
     }
     for await (const page of this.#retained.read(checkFilter(filter), 'operator')) {
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         Array.from(page, ({ topic }) => {
           const message = cluster.toBytes({ topic, payload: emptyBytes, qos: 0, retain: true });
           return cluster.request(topic, { kind: 'retain', message, job: undefined });
         }),
       );
-      if (answers.some((answer) => answerToCode(answer) >= 0x80)) throw unansweredError();
-      yield answers.length;
+      if (responses.some((response) => responseToCode(response) >= 0x80)) throw noResponseError();
+      yield responses.length;
     }
   }
 }
 
-function toClients(answer: Answer): SortedPage<ClientSummary> {
-  if (answer.kind === 'clients') return { items: answer.clients };
-  if (answer.kind === 'sessions') return { items: answer.clients, next: answer.next };
-  throw unansweredError();
+function toClients(response: SlotResponse): SortedPage<ClientSummary> {
+  if (response.kind === 'clients') return { items: response.clients };
+  if (response.kind === 'sessions') return { items: response.clients, next: response.next };
+  throw noResponseError();
 }
 
 function checkFilter(filter: string): string {

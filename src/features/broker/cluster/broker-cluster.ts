@@ -9,12 +9,12 @@ import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import {
-  type Answer,
+  type SlotResponse,
   type ClientSummary,
   type DirectNotice,
   done,
   type Notice,
-  type OfConnection,
+  type ConnectionRef,
   type PeerReply,
   type PeerRequest,
   type SlotCommand,
@@ -39,7 +39,7 @@ import { StoredSubscribers } from './stored-subscribers.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
-import type { SessionKeeping } from './session-keeping.js';
+import type { SessionReplication } from './session-keeping.js';
 import { SlotOutbox } from './slot-outbox.js';
 
 export interface BrokerClusterDeps {
@@ -48,7 +48,7 @@ export interface BrokerClusterDeps {
   readonly random: Random;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
-  readonly keeping: SessionKeeping;
+  readonly keeping: SessionReplication;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
   readonly placement: Placement;
@@ -65,7 +65,7 @@ export interface ClusterHandlers {
   readonly chooseMember: SlotHost['chooseMember'];
   runJob(job: JobRecord): Promise<void>;
   onNotice(notice: ConnectionNotice): void;
-  connectionsOf(slot: number): readonly OfConnection[];
+  connectionsOf(slot: number): readonly ConnectionRef[];
   /** Called when the slot has no record of this connection's client. */
   onUnknown(connection: string): void;
   describe(client: ClientSummary): ClientSummary;
@@ -213,7 +213,7 @@ export class BrokerCluster {
   }
 
   /** Sends a command to the slot of a client id or a topic. */
-  request(key: string, command: SlotCommand): Promise<Answer> {
+  request(key: string, command: SlotCommand): Promise<SlotResponse> {
     return this.outbox.request([this.slotOf(key)], command);
   }
 
@@ -331,8 +331,9 @@ export class BrokerCluster {
    * other clients are still served.
    */
   #isStalled(): boolean {
-    const lacksSecondCopy = this.#deps.keeping.strict && this.#slots.role.isStrict && this.peers.others.size === 0;
-    return !this.isReady || lacksSecondCopy || this.#checks.size === this.allSlots.length;
+    const isSecondReplicaMissing =
+      this.#deps.keeping.strict && this.#slots.role.isStrict && this.peers.others.size === 0;
+    return !this.isReady || isSecondReplicaMissing || this.#checks.size === this.allSlots.length;
   }
 
   #rest(): number | undefined {
@@ -355,19 +356,21 @@ export class BrokerCluster {
     if (request.kind === 'commands') return this.#slots.serve(request, node);
     if (request.kind === 'sessions' || request.kind === 'messages') return Promise.resolve(this.#slots.list(request));
     if (request.kind === 'retained') {
-      return this.retainedWrites.serve(request.slots).then((answer) => ({ confirmed: [], answers: [answer] }));
+      return this.retainedWrites.serve(request.slots).then((response) => ({ confirmed: [], answers: [response] }));
     }
-    const answers: Answer[] = [];
-    if (request.kind === 'offline') return this.#handlers.whenEventsArrived().then(() => ({ confirmed: [], answers }));
+    const responses: SlotResponse[] = [];
+    if (request.kind === 'offline')
+      return this.#handlers.whenEventsArrived().then(() => ({ confirmed: [], answers: responses }));
     if (request.kind === 'notices') this.notices.receive(request, node);
     else if (request.kind === 'held') this.held.receive(request, node);
     else if (request.kind === 'reports') {
-      answers.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
+      responses.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
     } else if ('clientIds' in request) {
       const { kind, clientIds } = request;
-      for (const id of clientIds) answers.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
-    } else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
-    return Promise.resolve({ confirmed: [], answers });
+      for (const id of clientIds) responses.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
+    } else
+      responses.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
+    return Promise.resolve({ confirmed: [], answers: responses });
   }
 
   #onNotice(notice: Notice): void {
@@ -387,14 +390,14 @@ export class BrokerCluster {
     const isRunning = this.#checks.has(slot);
     this.#checks.set(slot, isRunning);
     if (isRunning) return;
-    this.outbox.post([slot], { kind: 'check', connections: this.#handlers.connectionsOf(slot) }, (answer) => {
+    this.outbox.post([slot], { kind: 'check', connections: this.#handlers.connectionsOf(slot) }, (response) => {
       const isOutdated = this.#checks.get(slot) === true;
       this.#checks.delete(slot);
-      if (answer.kind !== 'checked') return;
-      this.routes.set(answer.route);
-      for (const connection of answer.unknown) this.#handlers.onUnknown(connection);
+      if (response.kind !== 'checked') return;
+      this.routes.set(response.route);
+      for (const connection of response.unknown) this.#handlers.onUnknown(connection);
       if (isOutdated) this.#check(slot);
-      else if (answer.isInformed) this.routes.markCertain(slot);
+      else if (response.isInformed) this.routes.markCertain(slot);
       if (this.isReady) this.#ready.resolve();
     });
   }

@@ -30,23 +30,23 @@ export class BrokerPeers {
   readonly #links: BrokerLinks;
   readonly #clock: Clock;
   readonly #serve: ServePeer;
-  readonly #onAsk: () => void;
+  readonly #onRequest: () => void;
   readonly #open = new LiveList<OpenRequest>();
   /** One timer for all open requests, because a timer per request costs more than a small request. */
   #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   #isStopped = false;
-  readonly #forget = (asked: OpenRequest): void => {
-    this.#open.delete(asked);
+  readonly #forget = (pending: OpenRequest): void => {
+    this.#open.delete(pending);
     this.#dropUnusedTimer();
   };
 
-  constructor(links: BrokerLinks, clock: Clock, serve: ServePeer, onAsk: () => void) {
+  constructor(links: BrokerLinks, clock: Clock, serve: ServePeer, onRequest: () => void) {
     this.self = links.self.name;
     this.#links = links;
     this.#clock = clock;
     this.#serve = serve;
-    this.#onAsk = onAsk;
+    this.#onRequest = onRequest;
   }
 
   start(): void {
@@ -70,17 +70,17 @@ export class BrokerPeers {
    */
   request(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
-    this.#onAsk();
+    this.#onRequest();
     return new Promise((resolve) => {
-      const asked = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#forget, resolve);
-      this.#open.add(asked);
-      this.#watch(asked);
+      const pending = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#forget, resolve);
+      this.#open.add(pending);
+      this.#watch(pending);
       const data = encode(requestLayout, request);
       const stream = this.#links
         .findLink(node)
-        ?.open({ kind: 'mqtt', interaction: 'response', metadata: emptyBytes, data, credit: 1 }, asked);
-      if (typeof stream === 'object') asked.stream = stream;
-      else asked.end(undefined);
+        ?.open({ kind: 'mqtt', interaction: 'response', metadata: emptyBytes, data, credit: 1 }, pending);
+      if (typeof stream === 'object') pending.stream = stream;
+      else pending.end(undefined);
     });
   }
 
@@ -105,10 +105,10 @@ export class BrokerPeers {
   #endLateRequests(): void {
     const now = this.#clock.now();
     this.#cancelTimer = undefined;
-    for (const asked of this.#open.all()) {
-      if (asked.deadlineAt > now) return this.#watch(asked);
-      asked.stream?.cancel();
-      asked.end(undefined);
+    for (const pending of this.#open.all()) {
+      if (pending.deadlineAt > now) return this.#watch(pending);
+      pending.stream?.cancel();
+      pending.end(undefined);
     }
   }
 
@@ -131,13 +131,13 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
   livePrevious: OpenRequest | undefined;
   isLive = false;
   readonly #kind: PeerRequest['kind'];
-  readonly #onEnd: (asked: OpenRequest) => void;
+  readonly #onEnd: (pending: OpenRequest) => void;
   readonly #resolve: (reply: PeerReply | undefined) => void;
 
   constructor(
     { kind }: PeerRequest,
     deadlineAt: MonotonicMs,
-    onEnd: (asked: OpenRequest) => void,
+    onEnd: (pending: OpenRequest) => void,
     resolve: (reply: PeerReply | undefined) => void,
   ) {
     this.#kind = kind;
@@ -155,8 +155,8 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
     this.end(decode(replyLayout, payload.data()));
   }
 
-  onFail(fault: StreamFault): void {
-    this.end(isUnknownQuestion(this.#kind, fault) ? { confirmed: [], answers: [] } : undefined);
+  onFail(error: StreamFault): void {
+    this.end(isUnsupportedRequest(this.#kind, error) ? { confirmed: [], answers: [] } : undefined);
   }
 
   onComplete(): void {}
@@ -166,11 +166,11 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
   onCancel(): void {}
 }
 
-function isUnknownQuestion(kind: PeerRequest['kind'], fault: StreamFault): boolean {
+function isUnsupportedRequest(kind: PeerRequest['kind'], error: StreamFault): boolean {
   return (
     (kind === 'wills' || kind === 'retained' || kind === 'receipts') &&
-    fault.kind === 'remote' &&
-    fault.code === streamErrorCodes.invalid
+    error.kind === 'remote' &&
+    error.code === streamErrorCodes.invalid
   );
 }
 

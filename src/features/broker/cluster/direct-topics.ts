@@ -22,7 +22,7 @@ export interface DirectTopicsDeps {
 export class DirectTopics {
   readonly #deps: DirectTopicsDeps;
   /** Caches whether a topic has subscribers, because querying the bus costs more than the message. */
-  readonly #known = new BoundedMap<string, { readonly isWanted: boolean; readonly until: number }>(10_000);
+  readonly #cache = new BoundedMap<string, { readonly isWanted: boolean; readonly until: number }>(10_000);
 
   constructor(deps: DirectTopicsDeps) {
     this.#deps = deps;
@@ -31,19 +31,23 @@ export class DirectTopics {
   /** Returns the only client that gets the message, or `undefined` for an ordinary message. */
   findRecipient({ topic, retain, publisher }: Message): string | undefined {
     const recipient = findRecipient(topic, this.#deps.p2p);
-    if (recipient !== undefined && !/^(?:\$tenant\/[^/]+\/)?\$p2p\//.test(topic) && (retain || this.#isWanted(topic))) {
+    if (
+      recipient !== undefined &&
+      !/^(?:\$tenant\/[^/]+\/)?\$p2p\//.test(topic) &&
+      (retain || this.#hasSubscriberCached(topic))
+    ) {
       this.#deps.reports.add('hidden', publisher, why, topic);
     }
     return recipient;
   }
 
-  #isWanted(topic: string): boolean {
+  #hasSubscriberCached(topic: string): boolean {
     const now = this.#deps.clock.now();
-    const known = this.#known.get(topic);
+    const known = this.#cache.get(topic);
     if (known !== undefined && now < known.until) return known.isWanted;
-    const isWanted = this.#hasSubscriber(topic);
-    this.#known.set(topic, { isWanted, until: after(now, knownMs) });
-    return isWanted;
+    const hasSubscriber = this.#hasSubscriber(topic);
+    this.#cache.set(topic, { isWanted: hasSubscriber, until: after(now, cacheMs) });
+    return hasSubscriber;
   }
 
   #hasSubscriber(topic: string): boolean {
@@ -60,5 +64,5 @@ export class DirectTopics {
   }
 }
 
-const knownMs = 1000;
+const cacheMs = 1000;
 const why = 'a message on {parent}/p2p/{clientId} goes only to that client and is not retained; p2p: false ends this';

@@ -2,7 +2,7 @@ import { after, type Clock } from '../../../base/clock.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { BrokerPeers } from './broker-peers.js';
-import { answerToCode } from './slot-outbox.js';
+import { responseToCode } from './slot-outbox.js';
 
 /**
  * Work that the slot of a client id finishes after its response:
@@ -50,11 +50,11 @@ export class EffectWaits {
       return undefined;
     }
     const wait = { clientId, deadlineAt: clock.now() + waitMsMax, pauses: 0, onEnd };
-    this.#plan(wait);
+    this.#schedule(wait);
     return () => end(wait, false);
   }
 
-  #plan(wait: Wait): void {
+  #schedule(wait: Wait): void {
     if (wait.onEnd !== undefined && this.#due.push(wait) === 1) this.#deps.clock.afterTurn(() => this.#flush());
   }
 
@@ -65,17 +65,17 @@ export class EffectWaits {
       if (owner === undefined) this.#pause(wait);
       else if (byOwner.get(owner)?.push(wait) === undefined) byOwner.set(owner, [wait]);
     }
-    for (const [owner, waits] of byOwner) void this.#ask(owner, waits);
+    for (const [owner, waits] of byOwner) void this.#poll(owner, waits);
   }
 
-  async #ask(owner: string, waits: readonly Wait[]): Promise<void> {
+  async #poll(owner: string, waits: readonly Wait[]): Promise<void> {
     const reply = await this.#deps.peers.request(owner, {
       kind: this.#deps.effect,
       clientIds: waits.map(({ clientId }) => clientId),
     });
     for (const [at, wait] of waits.entries()) {
-      const answer = reply?.answers[at];
-      if (reply === undefined || (answer !== undefined && answerToCode(answer) === codes.busy)) this.#pause(wait);
+      const response = reply?.answers[at];
+      if (reply === undefined || (response !== undefined && responseToCode(response) === codes.busy)) this.#pause(wait);
       else end(wait, true);
     }
   }
@@ -87,7 +87,7 @@ export class EffectWaits {
     wait.pauses += 1;
     // An unfinished effect is not a sign of overload, so this retry spends no budget.
     const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.pauses);
-    clock.setTimer(after(clock.now(), pauseMs), () => this.#plan(wait));
+    clock.setTimer(after(clock.now(), pauseMs), () => this.#schedule(wait));
   }
 }
 

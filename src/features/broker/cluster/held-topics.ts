@@ -44,7 +44,7 @@ export class HeldTopics {
   #state: QueueState = 'light';
   #renewAtMs = 0;
   #hasFullStore = false;
-  #lookAtMs = 0;
+  #nextStoreCheckMs = 0;
 
   constructor(deps: HeldTopicsDeps) {
     this.#deps = deps;
@@ -86,7 +86,7 @@ export class HeldTopics {
   review(): void {
     const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();
-    this.#lookAtStores();
+    this.#checkStores();
     const state = users?.usage.findQueueState() ?? 'light';
     const isShort = state !== 'light' || this.#hasFullStore;
     if (!isCrowded && !isShort && this.isIdle) return;
@@ -99,10 +99,10 @@ export class HeldTopics {
     this.#announce({ ...(isShort ? this.#findHeavyQueues() : noHold), isCrowded });
   }
 
-  #lookAtStores(): void {
+  #checkStores(): void {
     const nowMs = this.#deps.clock.now();
-    if (nowMs < this.#lookAtMs) return;
-    this.#lookAtMs = nowMs + renewMs;
+    if (nowMs < this.#nextStoreCheckMs) return;
+    this.#nextStoreCheckMs = nowMs + renewMs;
     this.#hasFullStore = [...this.#deps.slots()].some((slot) => this.#isFull(slot));
   }
 
@@ -152,8 +152,8 @@ function shorten(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> 
   if (filters.size <= filtersMax || levels < 0) return filters;
   const cut = (filter: string): string => {
     const parts = filter.split('/');
-    const kept = isTenantMqttTopic(filter) ? levels + 2 : levels;
-    return parts.length > kept ? [...parts.slice(0, kept), '#'].join('/') : filter;
+    const levelsMax = isTenantMqttTopic(filter) ? levels + 2 : levels;
+    return parts.length > levelsMax ? [...parts.slice(0, levelsMax), '#'].join('/') : filter;
   };
   return shorten(new Set(Array.from(filters, cut)), levels - 1);
 }

@@ -15,7 +15,7 @@ import type { DirectTopics } from './direct-topics.js';
 import { joinOutcomes, type Outcome } from './outcome.js';
 import type { Resends } from './resends.js';
 import type { SharedRoutes } from './shared-routes.js';
-import { answerToCode } from './slot-outbox.js';
+import { responseToCode } from './slot-outbox.js';
 
 export interface MessageRoutesDeps {
   readonly clock: Clock;
@@ -153,7 +153,7 @@ export class MessageRoutes {
     const queued =
       slots.length === 0
         ? codes.noSubscribers
-        : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(answerToCode);
+        : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(responseToCode);
     if (!message.retain) return queued;
     const own = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: own });
@@ -161,7 +161,7 @@ export class MessageRoutes {
     // Retaining a message does not mean that it has a subscriber.
     return joinOutcomes(
       queued,
-      retained.then((answer) => Math.max(answerToCode(answer), codes.noSubscribers)),
+      retained.then((response) => Math.max(responseToCode(response), codes.noSubscribers)),
     );
   }
 
@@ -170,8 +170,8 @@ export class MessageRoutes {
     if (job === undefined && cluster.outbox.isFull) return codes.busy;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };
     const bytes = cluster.toBytes(withUserProperty(message, 'sender', message.publisher));
-    return cluster.request(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then((answer) => {
-      const code = answerToCode(answer);
+    return cluster.request(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then((response) => {
+      const code = responseToCode(response);
       if (code === codes.noSubscribers) this.#deps.reports.drop('not-connected', clientId, message.topic);
       return code;
     });

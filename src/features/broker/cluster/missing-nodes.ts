@@ -3,17 +3,17 @@ import type { LimitedLog } from '../../../base/limited-log.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { Concern, NodeHealth } from '../../../host/concerns.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
-import { type Absence, gapMsMax, mergedMs, type SlotGaps, unmet } from '../machine/slot/slot-gaps.js';
+import { type Absence, gapMsMax, mergedMs, type SlotGaps, unknownSeeds } from '../machine/slot/slot-gaps.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { BrokerPeers } from './broker-peers.js';
 import type { OtherNodes } from './other-nodes.js';
-import type { SessionKeeping } from './session-keeping.js';
+import type { SessionReplication } from './session-keeping.js';
 
 export interface MissingNodesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
-  readonly keeping: SessionKeeping;
+  readonly keeping: SessionReplication;
   readonly concerns: NodeHealth;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
@@ -32,15 +32,15 @@ export class MissingNodes {
   readonly #deps: MissingNodesDeps;
   readonly #startedAt: number;
   /** When each present broker joined. */
-  readonly #cameAt = new Map<string, number>();
+  readonly #joinedAt = new Map<string, number>();
   /** When each recently departed broker left. */
-  readonly #wentAt = new Map<string, number>();
+  readonly #leftAt = new Map<string, number>();
   #raised: { readonly message: string; readonly clear: () => void } | undefined;
   #hasLost = false;
   /** The nodes that an operator has declared lost. */
   #lost: ReadonlySet<string> = new Set();
   /** The lost nodes for which a warning has been raised. */
-  readonly #givenUp = new Set<string>();
+  readonly #reportedLost = new Set<string>();
   readonly #unwatch: Unlisten;
   /** True if this node started the cluster without any records. Determined when it takes its first slot. */
   #beganEmpty: boolean | undefined;
@@ -74,20 +74,20 @@ export class MissingNodes {
   onBrokers(): void {
     const { clock, peers } = this.#deps;
     const now = clock.now();
-    for (const [node, at] of this.#wentAt) if (now - at > takeoverMs) this.#wentAt.delete(node);
-    for (const node of peers.others.keys()) if (!this.#cameAt.has(node)) this.#cameAt.set(node, now);
-    for (const node of this.#cameAt.keys()) {
+    for (const [node, at] of this.#leftAt) if (now - at > takeoverMs) this.#leftAt.delete(node);
+    for (const node of peers.others.keys()) if (!this.#joinedAt.has(node)) this.#joinedAt.set(node, now);
+    for (const node of this.#joinedAt.keys()) {
       if (peers.others.has(node)) continue;
-      this.#cameAt.delete(node);
-      this.#wentAt.set(node, now);
+      this.#joinedAt.delete(node);
+      this.#leftAt.set(node, now);
     }
   }
 
   /** How long a broker has been in the cluster without interruption. Returns 0 if it is absent. */
   findPresentMs(node: string): number {
     const now = this.#deps.clock.now();
-    if (node === unmet) return this.#findMetMs(now);
-    return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#cameAt.get(node) ?? now));
+    if (node === unknownSeeds) return this.#findMetMs(now);
+    return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#joinedAt.get(node) ?? now));
   }
 
   /**
@@ -102,12 +102,12 @@ export class MissingNodes {
     const notBack = runMs < gapMsMax ? role.missingNodes : [];
     this.onBrokers();
     // Placement may know of a lost node before the list of brokers does.
-    const recent = role.isPartial(slot) ? [...this.#wentAt.keys(), ...this.#cameAt.keys()] : [];
+    const recent = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
     const nodes = [...new Set([...notBack, ...recent])];
-    this.#beganEmpty ??= nodes.length === 0 && this.#cameAt.size === 0 && isEmpty(role);
-    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unmet);
+    this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
+    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
     if (nodes.length === 0) return undefined;
-    const waitMs = notBack.length === 0 && !nodes.includes(unmet) ? 0 : limits.restoreWaitMs - runMs;
+    const waitMs = notBack.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - runMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
@@ -116,16 +116,16 @@ export class MissingNodes {
     this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
     const away = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs).toSorted();
-    this.#reportGivenUp(away, slots);
+    this.#reportLost(away, slots);
     const nodes = away.filter((node) => !this.isLost(node));
     const cause = `sessions may be on ${nodes.join(', ')} only`;
-    const lacksReplicas = this.mayMissReplicas(nodes.length);
-    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksReplicas);
-    if (concern?.message !== this.#raised?.message) {
+    const mayMissReplicas = this.mayMissReplicas(nodes.length);
+    const warning = nodes.length === 0 ? undefined : this.#findWarning(slots, cause, mayMissReplicas);
+    if (warning?.message !== this.#raised?.message) {
       this.#raised?.clear();
-      this.#raised = concern && { message: concern.message, clear: this.#raise(concern) };
+      this.#raised = warning && { message: warning.message, clear: this.#raise(warning) };
     }
-    const hasLost = lacksReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
+    const hasLost = mayMissReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
     // A warning about a loss is never cleared, because it stays true when the nodes return.
     if (hasLost && !this.#hasLost) {
       const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
@@ -134,31 +134,31 @@ export class MissingNodes {
     this.#hasLost = hasLost;
   }
 
-  #reportGivenUp(away: readonly string[], slots: readonly SlotGaps[]): void {
+  #reportLost(away: readonly string[], slots: readonly SlotGaps[]): void {
     const lost = away.filter((node) => this.isLost(node));
-    if (lost.every((node) => this.#givenUp.has(node))) return;
-    for (const node of lost) this.#givenUp.add(node);
-    const keptCount = Math.max(...slots.map((slot) => slot.bufferedCount));
+    if (lost.every((node) => this.#reportedLost.has(node))) return;
+    for (const node of lost) this.#reportedLost.add(node);
+    const retainedCount = Math.max(...slots.map((slot) => slot.bufferedCount));
     this.#raise({
       subject: `${subject} of lost nodes`,
       kind: 'lost',
-      message: `the sessions and retained messages that only ${lost.join(', ')} had are given up, with up to ${keptCount} messages that were kept for them`,
+      message: `the sessions and retained messages that only ${lost.join(', ')} had are given up, with up to ${retainedCount} messages that were kept for them`,
       remedy: 'let their clients subscribe again, and publish the retained messages again',
     });
   }
 
   /** Returns the time since the last broker joined, or 0 while seeds are missing. */
   #findMetMs(now: number): number {
-    return this.#deps.otherNodes.hasMissingSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#cameAt.values());
+    return this.#deps.otherNodes.hasMissingSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#joinedAt.values());
   }
 
-  #raise(concern: Concern): () => void {
+  #raise(warning: Concern): () => void {
     const { concerns, log } = this.#deps;
-    log.warn('stored MQTT sessions may be missing', { state: concern.message, remedy: concern.remedy });
-    return concerns.raise({ ...concern, check: 'broker' });
+    log.warn('stored MQTT sessions may be missing', { state: warning.message, remedy: warning.remedy });
+    return concerns.raise({ ...warning, check: 'broker' });
   }
 
-  #findConcern(slots: readonly SlotGaps[], cause: string, lacksReplicas: boolean): Concern | undefined {
+  #findWarning(slots: readonly SlotGaps[], cause: string, mayMissReplicas: boolean): Concern | undefined {
     if (slots.some(({ holdsClients }) => holdsClients)) {
       const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
       const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
@@ -173,7 +173,7 @@ export class MissingNodes {
       return { subject, kind: 'stopped', message, remedy };
     }
     // If all replicas may be absent, a full gap is reported as a loss instead.
-    if (lacksReplicas && !slots.some(({ isBuffering }) => isBuffering)) return undefined;
+    if (mayMissReplicas && !slots.some(({ isBuffering }) => isBuffering)) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
   }

@@ -52,7 +52,7 @@ export class NodeNotices {
       return;
     }
     queue.bytes += sizeOf(notice);
-    if (queue.waiting.push({ notice, onEnd }) === 1) this.#plan(node, queue);
+    if (queue.waiting.push({ notice, onEnd }) === 1) this.#schedule(node, queue);
   }
 
   /** Resolves when each broker has the notice or has left. */
@@ -75,7 +75,7 @@ export class NodeNotices {
     const { others } = this.#deps.peers;
     for (const node of this.#received.keys()) if (!others.has(node)) this.#received.delete(node);
     for (const [node, queue] of this.#queues) {
-      if (others.has(node)) this.#plan(node, queue);
+      if (others.has(node)) this.#schedule(node, queue);
       else {
         this.#queues.delete(node);
         for (const { onEnd } of queue.waiting.splice(0)) onEnd?.(false);
@@ -83,7 +83,7 @@ export class NodeNotices {
     }
   }
 
-  #plan(node: string, queue: NodeQueue): void {
+  #schedule(node: string, queue: NodeQueue): void {
     if (queue.isSending || queue.waiting.length === 0) return;
     queue.isSending = true;
     this.#deps.clock.afterTurn(() => void this.#flush(node, queue));
@@ -99,7 +99,7 @@ export class NodeNotices {
       queue.bytes -= sizeOf(notice);
       onEnd?.(true);
     }
-    this.#plan(node, queue);
+    this.#schedule(node, queue);
   }
 
   #createRequest({ waiting }: NodeQueue): NoticesRequest {

@@ -39,12 +39,12 @@ export class OfflineEvents {
   /** Resolves when the events that a node has published so far have arrived, or when it fails to respond. */
   whenArrived(node: string): Promise<unknown> | undefined {
     if (this.#peers.others.size === 0) return undefined;
-    const next = this.#next.get(node) ?? nextTurn(this.#clock).then(() => this.#ask(node));
+    const next = this.#next.get(node) ?? nextTurn(this.#clock).then(() => this.#sendRequest(node));
     this.#next.set(node, next);
     return next;
   }
 
-  #ask(node: string): Promise<unknown> {
+  #sendRequest(node: string): Promise<unknown> {
     this.#next.delete(node);
     return this.#peers.request(node, { kind: 'offline' });
   }

@@ -23,13 +23,13 @@ export function otherNodesOf(node: HostNode): OtherNodes {
       const onFailed = (error: unknown): void => {
         if (node.state === 'running') node.parts.logger.warn('the MQTT broker cannot read the lost nodes', { error });
       };
-      let isWanted = true;
+      let isWatching = true;
       let unwatch: Unlisten | undefined;
       keys.whenPresent(() => {
-        if (isWanted) unwatch = watchLostNodes(keys, changed, onFailed);
+        if (isWatching) unwatch = watchLostNodes(keys, changed, onFailed);
       });
       return () => {
-        isWanted = false;
+        isWatching = false;
         unwatch?.();
       };
     },

@@ -7,20 +7,20 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 export type Outcome = number | Promise<number>;
 
 /**
- * Combines the outcomes of two destinations of a message. With `comesAgain`, the sender resends after `busy`, so a
+ * Combines the outcomes of two destinations of a message. With `senderRetries`, the sender resends after `busy`, so a
  * `busy` on the left does not wait for the right.
  */
-export function joinOutcomes(left: Outcome, right: Outcome, comesAgain = false): Outcome {
+export function joinOutcomes(left: Outcome, right: Outcome, senderRetries = false): Outcome {
   if (right === codes.noSubscribers) return left;
   if (left === codes.noSubscribers) return right;
   return typeof left === 'number' && typeof right === 'number'
     ? joinCodes(left, right)
-    : joinLater(left, right, comesAgain);
+    : joinLater(left, right, senderRetries);
 }
 
-async function joinLater(left: Outcome, right: Outcome, comesAgain: boolean): Promise<number> {
+async function joinLater(left: Outcome, right: Outcome, senderRetries: boolean): Promise<number> {
   const first = await left;
-  return comesAgain && first === codes.busy ? first : joinCodes(first, await right);
+  return senderRetries && first === codes.busy ? first : joinCodes(first, await right);
 }
 
 function joinCodes(left: number, right: number): number {

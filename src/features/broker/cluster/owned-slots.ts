@@ -7,9 +7,9 @@ import { TurnBudget } from '../../../base/time/turn-budget.js';
 import { endsInTime } from '../../../base/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { Answer, CommandsRequest, ListRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
+import type { SlotResponse, CommandsRequest, ListRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
-import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
+import { type JobRecord, keyPrefixes, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
@@ -24,13 +24,13 @@ import type { NodeNotices } from './node-notices.js';
 import { type OfflineEvents, offlineMsMax } from './offline-events.js';
 import type { RevokedSessions } from './revoked-sessions.js';
 import { type ServedPart, serveInParts } from './serve-in-parts.js';
-import type { SessionKeeping } from './session-keeping.js';
+import type { SessionReplication } from './session-keeping.js';
 
 export interface OwnedSlotsDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
-  readonly keeping: SessionKeeping;
+  readonly keeping: SessionReplication;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly host: SlotHost;
@@ -47,7 +47,7 @@ export interface OwnedSlotsDeps {
 }
 
 /** A loaded slot of this node, with the state of its writes, jobs and deadlines. */
-interface Owned {
+interface OwnedSlot {
   readonly index: number;
   readonly slot: BrokerSlot;
   /**
@@ -105,7 +105,7 @@ export class OwnedSlots {
   /** Wall time before which no tick has work, as computed by the last tick. */
   dueMs = 0;
   readonly #deps: OwnedSlotsDeps;
-  readonly #owned = new Map<number, Owned>();
+  readonly #owned = new Map<number, OwnedSlot>();
   /** Owned slots whose records are not read yet. */
   readonly #arrived = new Set<number>();
   /**
@@ -129,7 +129,7 @@ export class OwnedSlots {
    */
   #missingSince = new Map<string, number>();
   /** Index of the slot that was swept last. Sweeps go round robin. */
-  #sweepAt = 0;
+  #sweepIndex = 0;
   /** Monotonic time at which a tick next visits every slot, due or not. */
   #visitAllAt = Number.NEGATIVE_INFINITY;
 
@@ -145,7 +145,7 @@ export class OwnedSlots {
       slots: limits.slots,
       ...deps.keeping,
       merge: mergeRecords,
-      isShared: (key) => key.startsWith(keyMarks.message),
+      isShared: (key) => key.startsWith(keyPrefixes.message),
       handle: () => {
         throw new ClusterError('not-found', 'the role mqtt takes no calls; use an MQTT client');
       },
@@ -170,9 +170,9 @@ export class OwnedSlots {
     });
   }
 
-  #servePart(request: CommandsRequest, node: string): ServedPart<Owned> {
+  #servePart(request: CommandsRequest, node: string): ServedPart<OwnedSlot> {
     const wallMs = this.#deps.clock.wallMs();
-    const served: Owned[] = [];
+    const served: OwnedSlot[] = [];
     const slots = new Map<number, BrokerSlot>();
     for (const index of request.slots) {
       const owned = this.#find(index);
@@ -196,16 +196,18 @@ export class OwnedSlots {
   }
 
   /** Adds the slot's route to the response to a `subscribe`, if some broker may not know that route yet. */
-  #addRoute(answer: Answer, index: number): Answer {
+  #addRoute(response: SlotResponse, index: number): SlotResponse {
     const owned = this.#owned.get(index);
-    return owned?.route !== owned?.knownRoute && answer.kind === 'done' ? { ...answer, route: owned?.route } : answer;
+    return owned?.route !== owned?.knownRoute && response.kind === 'done'
+      ? { ...response, route: owned?.route }
+      : response;
   }
 
   /**
    * Commits the slots, and returns a function that waits for the indexes of the confirmed ones. A very large change,
    * such as the end of a large session, has already made this turn long, so it is committed in a later turn.
    */
-  #commitSoon(served: readonly Owned[], { commands }: CommandsRequest): () => Promise<number[]> {
+  #commitSoon(served: readonly OwnedSlot[], { commands }: CommandsRequest): () => Promise<number[]> {
     const isLong = served.some(({ slot }) => slot.journal.changeCount > sameTurnChangesMax);
     // The response to `subscribe` needs the route, which only a commit updates.
     if (isLong && commands.every(({ command }) => command.kind !== 'subscribe')) return () => this.#commitLater(served);
@@ -216,11 +218,11 @@ export class OwnedSlots {
   /**
    * Commits in a later turn. A slot that has moved away by then is not confirmed, so the sender resends its commands.
    */
-  async #commitLater(served: readonly Owned[]): Promise<number[]> {
+  async #commitLater(served: readonly OwnedSlot[]): Promise<number[]> {
     await this.#turns.awaitTurn();
-    const left = served.filter((owned) => this.#find(owned.index) === owned);
-    for (const owned of left) this.#commit(owned);
-    return whenConfirmed(left);
+    const remaining = served.filter((owned) => this.#find(owned.index) === owned);
+    for (const owned of remaining) this.#commit(owned);
+    return whenConfirmed(remaining);
   }
 
   /** The slots that this node may serve now. */
@@ -269,17 +271,17 @@ export class OwnedSlots {
       if (host.isBroker(node)) return false;
       const since = this.#missingSince.get(node) ?? now;
       missingSince.set(node, since);
-      return now - since >= missingMs;
+      return now - since >= missingGraceMs;
     };
     for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#find(index);
     const { slots } = this.role;
-    this.#sweepAt = (this.#sweepAt + sweeps) % slots;
+    this.#sweepIndex = (this.#sweepIndex + sweeps) % slots;
     let dueMs = Number.POSITIVE_INFINITY;
     const gaps: SlotGaps[] = [];
     const visitsAll = now >= this.#visitAllAt || this.#missingSince.size > 0;
     if (visitsAll) this.#visitAllAt = now + visitAllMs;
     for (const owned of this.#owned.values()) {
-      const isSwept = (this.#sweepAt - owned.index + slots) % slots < sweeps;
+      const isSwept = (this.#sweepIndex - owned.index + slots) % slots < sweeps;
       if (visitsAll || isSwept || mayHaveWork(owned, wallMs, revoked.version)) {
         if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
         owned.dueMs = this.role.isServing(owned.index) ? this.#visit(owned, wallMs, isGone, isSwept) : 0;
@@ -292,7 +294,7 @@ export class OwnedSlots {
   }
 
   /** Returns the new `dueMs` of the slot. */
-  #visit(owned: Owned, wallMs: number, isGone: (node: string) => boolean, isSwept: boolean): number {
+  #visit(owned: OwnedSlot, wallMs: number, isGone: (node: string) => boolean, isSwept: boolean): number {
     const { revoked } = this.#deps;
     const { slot } = owned;
     slot.setTime(wallMs);
@@ -314,7 +316,7 @@ export class OwnedSlots {
     const owned = this.#owned.get(index);
     if (owned === undefined) return;
     const arrived = this.#deps.offline.onOpen(clientId, node);
-    if (arrived !== undefined) void this.#holdBack(owned, clientId, arrived, offlineMsMax);
+    if (arrived !== undefined) void this.#delayNextConnection(owned, clientId, arrived, offlineMsMax);
   }
 
   #checkRevoked({ commands }: CommandsRequest): void {
@@ -326,7 +328,7 @@ export class OwnedSlots {
   }
 
   /** Returns the slot if this node can serve it now. Starts to load a slot that has just arrived. */
-  #find(index: number): Owned | undefined {
+  #find(index: number): OwnedSlot | undefined {
     const { host, clock, missing } = this.#deps;
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
     if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#ownLoaded(index);
@@ -348,7 +350,7 @@ export class OwnedSlots {
     this.#find(index);
   }
 
-  #ownLoaded(index: number): Owned | undefined {
+  #ownLoaded(index: number): OwnedSlot | undefined {
     const slot = this.#loaded.get(index);
     if (slot === undefined) return undefined;
     this.#loaded.delete(index);
@@ -357,7 +359,7 @@ export class OwnedSlots {
     return this.#own(index, slot);
   }
 
-  #own(index: number, slot: BrokerSlot): Owned {
+  #own(index: number, slot: BrokerSlot): OwnedSlot {
     const owned = {
       index,
       slot,
@@ -391,7 +393,7 @@ export class OwnedSlots {
   }
 
   /** Writes the pending changes of a slot, and dispatches its effects once the write is confirmed. */
-  #commit(owned: Owned): void {
+  #commit(owned: OwnedSlot): void {
     const { journal, clients } = owned.slot;
     owned.dueMs = 0;
     const finished = owned.finishedJobs.length === 0 ? undefined : owned.finishedJobs.splice(0);
@@ -415,7 +417,7 @@ export class OwnedSlots {
           owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
         }
         owned.hasBegun = true;
-        if (effects !== undefined) this.#carryOut(owned, effects);
+        if (effects !== undefined) this.#dispatchEffects(owned, effects);
         return true;
       },
       (error: unknown) => this.#onFailedWrite(owned, error),
@@ -428,7 +430,7 @@ export class OwnedSlots {
    * Discards the slot's state, so that it is reloaded from its records, unless it has moved away. The senders resend
    * their commands.
    */
-  #onFailedWrite(owned: Owned, error: unknown): false {
+  #onFailedWrite(owned: OwnedSlot, error: unknown): false {
     if (this.#owned.get(owned.index) !== owned) return false;
     this.#deps.log.warn('MQTT sessions could not be stored; their clients wait', {
       error: ClusterError.from(error, 'internal'),
@@ -438,25 +440,25 @@ export class OwnedSlots {
     return false;
   }
 
-  async #announce(owned: Owned, route: SlotRoute, isFirst: boolean): Promise<void> {
+  async #announce(owned: OwnedSlot, route: SlotRoute, isFirst: boolean): Promise<void> {
     await this.#deps.notices.sendToAll(isFirst ? { kind: 'moved', slot: owned.index } : { kind: 'route', route });
     if (owned.route === route) owned.knownRoute = route;
   }
 
-  #carryOut(owned: Owned, { notices, jobs }: SlotEffects): void {
+  #dispatchEffects(owned: OwnedSlot, { notices, jobs }: SlotEffects): void {
     for (const { node, notice, holdsBack } of notices) {
       if (holdsBack === undefined) this.#deps.notices.send(node, notice);
       else {
         const arrived = new Promise<boolean>((resolve) => this.#deps.notices.send(node, notice, resolve));
         const announced = arrived.then((hasArrived) => hasArrived && this.#deps.offline.whenArrived(node));
-        void this.#holdBack(owned, holdsBack, announced, offlineMsMax);
+        void this.#delayNextConnection(owned, holdsBack, announced, offlineMsMax);
       }
     }
     // If the slot has moved away, its next owner runs the jobs.
     if (this.#owned.get(owned.index) === owned) for (const job of jobs) void this.#run(owned, job);
   }
 
-  async #run(owned: Owned, job: JobRecord): Promise<void> {
+  async #run(owned: OwnedSlot, job: JobRecord): Promise<void> {
     const clientId = findEndedClient(job.job);
     const sender = findSender(job.job);
     if (sender !== undefined) addCount(owned.receipts, sender, 1);
@@ -466,7 +468,7 @@ export class OwnedSlots {
     });
     // The wait includes the deletion of the job's record, because until then the next owner would publish the will
     // again.
-    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, ended, waitMsMax))) {
+    if (clientId !== undefined && !(await this.#delayNextConnection(owned, clientId, ended, waitMsMax))) {
       this.#deps.log.warn('the will of an MQTT client is late and may follow messages of its next connection', {
         clientId: clientId.slice(0, 200),
       });
@@ -475,7 +477,7 @@ export class OwnedSlots {
   }
 
   /** Schedules the deletion of a finished job's record. Jobs that finish in the same turn share one commit. */
-  #finish(owned: Owned, job: JobRecord): Promise<void> | undefined {
+  #finish(owned: OwnedSlot, job: JobRecord): Promise<void> | undefined {
     if (this.#owned.get(owned.index) !== owned) return undefined;
     owned.dueMs = 0;
     return new Promise((onEnd) => {
@@ -487,7 +489,12 @@ export class OwnedSlots {
   }
 
   /** Makes the client's next connection wait for `work`, for at most `msMax`. Resolves with false on timeout. */
-  async #holdBack({ endings }: Owned, clientId: string, work: Promise<unknown>, msMax: number): Promise<boolean> {
+  async #delayNextConnection(
+    { endings }: OwnedSlot,
+    clientId: string,
+    work: Promise<unknown>,
+    msMax: number,
+  ): Promise<boolean> {
     addCount(endings, clientId, 1);
     const isInTime = await endsInTime(this.#deps.clock, msMax, work);
     addCount(endings, clientId, -1);
@@ -495,12 +502,12 @@ export class OwnedSlots {
   }
 }
 
-function mayHaveWork({ dueMs, isPolled, checked, slot }: Owned, wallMs: number, revokedVersion: number): boolean {
+function mayHaveWork({ dueMs, isPolled, checked, slot }: OwnedSlot, wallMs: number, revokedVersion: number): boolean {
   return wallMs >= dueMs || isPolled || checked !== revokedVersion || slot.journal.hasEffects;
 }
 
 /** Waits for the pending writes, and returns the indexes of the slots whose changes so far are confirmed. */
-async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
+async function whenConfirmed(served: readonly OwnedSlot[]): Promise<number[]> {
   const writes = served.map(({ writing }) => writing);
   const confirmed: number[] = [];
   for (let at = 0; at < served.length; at += 1) {
@@ -520,7 +527,7 @@ function addCount(counts: Map<string, number>, clientId: string, change: 1 | -1)
  * Time for which a node may be missing from the brokers before its clients count as lost. A new node does not know all
  * brokers immediately.
  */
-const missingMs = 1000;
+const missingGraceMs = 1000;
 /** Interval at which a tick visits every slot. It bounds the delay of work that no deadline or change has signalled. */
 const visitAllMs = 5000;
 /** Number of changed records above which a commit is deferred to a later turn. */

@@ -31,7 +31,7 @@ export class Resends {
   /** Turns a failure into `codes.busy`, which causes a resend, until the message has been failing for `resendMaxMs`. */
   mapOutcome(message: Message, outcome: Outcome): Outcome {
     if (this.#limits.confirm !== 'handled' || message.qos === 0 || typeof outcome === 'number') return outcome;
-    return this.#judgeLater(message, outcome);
+    return this.#mapOutcomeAsync(message, outcome);
   }
 
   /**
@@ -49,25 +49,25 @@ export class Resends {
   async #repeat(message: Message, publish: () => Outcome, first: Outcome): Promise<number> {
     let code = await first;
     for (let attempt = 1; code === codes.busy; attempt += 1) {
-      await sleep(this.#clock, retryPauseMs(this.#clock, { budget: 'resends', pause: delays }, busy, attempt));
+      await sleep(this.#clock, retryPauseMs(this.#clock, { budget: 'resends', pause: delays }, busyError, attempt));
       if (this.#isStopped) break;
       code = await this.mapOutcome(message, publish());
     }
     return code;
   }
 
-  async #judgeLater({ topic, payload, retain }: Message, outcome: Promise<number>): Promise<number> {
+  async #mapOutcomeAsync({ topic, payload, retain }: Message, outcome: Promise<number>): Promise<number> {
     const code = await outcome;
-    const mayPass = code === codes.unspecified || (code === codes.quota && retain);
-    if (code === codes.busy || (!mayPass && this.#failures.size === 0)) return code;
+    const mayBeTransient = code === codes.unspecified || (code === codes.quota && retain);
+    if (code === codes.busy || (!mayBeTransient && this.#failures.size === 0)) return code;
     const key = hashBytes(payload, hashText(topic));
-    if (mayPass && this.#isInTime(key)) return codes.busy;
+    if (mayBeTransient && this.#recordFailure(key)) return codes.busy;
     this.#failures.delete(key);
     return code;
   }
 
   /** Records a failure, and returns true if the message may still be resent. */
-  #isInTime(key: number): boolean {
+  #recordFailure(key: number): boolean {
     const { resendMaxMs } = this.#limits;
     const now = this.#clock.now();
     const known = this.#failures.get(key);
@@ -82,5 +82,5 @@ export class Resends {
 /** Maximum number of failed messages that are tracked. An evicted message is resent for longer. */
 const failuresMax = 100_000;
 /** The error that is passed to `retryPauseMs`, so that `codes.busy` spends the retry budget like an overload. */
-const busy = { code: 'overloaded' };
+const busyError = { code: 'overloaded' };
 const delays: Backoff = { backoffMs: 250, backoffMaxMs: 2000 };

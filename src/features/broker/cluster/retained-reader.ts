@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
-import type { Answer } from '../machine/slot/commands.js';
+import type { SlotResponse } from '../machine/slot/commands.js';
 import { bridgeStateFilter } from '../../../cluster/access/system-names.js';
 import { filtersOverlap, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';
@@ -47,10 +47,10 @@ export class RetainedReader {
   }
 
   async *#readSystem(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
-    yield keepMatching([...this.local.values()], filter);
+    yield filterMatching([...this.local.values()], filter);
     // The states of bridges are cluster-wide, so they are stored in slots.
     if (!filtersOverlap(filter, bridgeStateFilter)) return;
-    for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield keepMatching(page, filter);
+    for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield filterMatching(page, filter);
   }
 
   async *#readSlots(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
@@ -58,17 +58,17 @@ export class RetainedReader {
     this.#readerCount += 1;
     try {
       if (reader === 'subscriber') await this.#cluster.retainedWrites.whenStored(this.#possibleSlots(filter));
-      const rests = (await this.#findSlots(filter)).map((slot) => ({ slot, after: '' }));
-      while (rests.length > 0) {
-        const pages = rests.splice(0, pagesMax).map(({ slot, after }) => ({
+      const cursors = (await this.#findSlots(filter)).map((slot) => ({ slot, after: '' }));
+      while (cursors.length > 0) {
+        const pages = cursors.splice(0, pagesMax).map(({ slot, after }) => ({
           slot,
           asked: this.#cluster.outbox.request([slot], { kind: 'read', filter, after }),
         }));
         for (const { slot, asked } of pages) {
-          const page: Answer = await asked;
-          if (page.kind !== 'page') throw unansweredError();
-          if (page.next !== undefined) rests.push({ slot, after: page.next });
-          yield this.#current(page.messages, since);
+          const page: SlotResponse = await asked;
+          if (page.kind !== 'page') throw noResponseError();
+          if (page.next !== undefined) cursors.push({ slot, after: page.next });
+          yield this.#decodeCurrent(page.messages, since);
         }
       }
     } finally {
@@ -91,8 +91,8 @@ export class RetainedReader {
       request: { kind: 'messages', filter, after: last },
       keyOf: ({ topic }: Message) => topic,
       toPage: (page) => {
-        if (page.kind !== 'page') throw unansweredError();
-        return { items: [...this.#current(page.messages, Number.POSITIVE_INFINITY)], next: page.next };
+        if (page.kind !== 'page') throw noResponseError();
+        return { items: [...this.#decodeCurrent(page.messages, Number.POSITIVE_INFINITY)], next: page.next };
       },
     });
     for await (const page of pages) yield* page;
@@ -105,13 +105,13 @@ export class RetainedReader {
   async #findSlots(filter: string): Promise<readonly number[]> {
     const slots = this.#possibleSlots(filter);
     if (slots.length === 1) return slots;
-    const answer = await this.#cluster.outbox.request(slots, { kind: 'probe', filter });
-    if (answer.kind !== 'slots') throw unansweredError();
-    return answer.slots;
+    const response = await this.#cluster.outbox.request(slots, { kind: 'probe', filter });
+    if (response.kind !== 'slots') throw noResponseError();
+    return response.slots;
   }
 
   /** Decodes a page, and omits messages that have expired or were replaced after `since`. */
-  *#current(page: readonly Uint8Array[], since: number): Generator<Message, void> {
+  *#decodeCurrent(page: readonly Uint8Array[], since: number): Generator<Message, void> {
     for (const bytes of page) {
       const message = this.#cluster.toMessage(bytes, 'a retained message');
       if (message?.isExpired(this.#clock.now()) === false && (this.#replacedAt.get(message.topic) ?? 0) <= since) {
@@ -121,12 +121,12 @@ export class RetainedReader {
   }
 }
 
-function* keepMatching(messages: Iterable<Message>, filter: string): Generator<Message, void> {
+function* filterMatching(messages: Iterable<Message>, filter: string): Generator<Message, void> {
   for (const message of messages) if (matchesFilter(filter, message.topic)) yield message;
 }
 
 /** The error for a slot that did not respond. */
-export function unansweredError(): ClusterError {
+export function noResponseError(): ClusterError {
   return new ClusterError(
     'unavailable',
     'a part of the MQTT broker did not answer; check the nodes with scalebus members, and try again',

@@ -1,9 +1,9 @@
 import type { Clock } from '../../../base/clock.js';
 import { endsInTime, nextTurn } from '../../../base/time/waiting.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { type Answer, done } from '../machine/slot/commands.js';
+import { type SlotResponse, done } from '../machine/slot/commands.js';
 import type { BrokerPeers } from './broker-peers.js';
-import { answerToCode } from './slot-outbox.js';
+import { responseToCode } from './slot-outbox.js';
 
 /**
  * Tracks retained messages that are published but not yet stored. A message reaches current subscribers immediately,
@@ -17,9 +17,9 @@ export class RetainedWrites {
    * The last write to each slot. A slot applies the commands of a node in order, so the last write implies all earlier
    * ones.
    */
-  readonly #last = new Map<number, Promise<unknown>>();
+  readonly #lastWrites = new Map<number, Promise<unknown>>();
   /** The next query to the other brokers. All readers of one turn of the event loop share it. */
-  #next: { readonly slots: Set<number>; readonly stored: Promise<unknown> } | undefined;
+  #nextQuery: { readonly slots: Set<number>; readonly stored: Promise<unknown> } | undefined;
 
   constructor(clock: Clock, peers: BrokerPeers) {
     this.#clock = clock;
@@ -28,16 +28,16 @@ export class RetainedWrites {
 
   /** Records that this node has sent a retained message to a slot. */
   add(slot: number, stored: Promise<unknown>): void {
-    this.#last.set(slot, stored);
+    this.#lastWrites.set(slot, stored);
   }
 
   /**
    * Handles the query of another broker: waits until the messages that this node has sent to these slots so far are
-   * stored. Responds with `codes.busy` after `answerMs`.
+   * stored. Responds with `codes.busy` after `serveTimeoutMs`.
    */
-  async serve(slots: readonly number[]): Promise<Answer> {
-    const writes = slots.map((slot) => this.#last.get(slot)).filter((write) => write !== undefined);
-    const isStored = writes.length === 0 || (await endsInTime(this.#clock, answerMs, Promise.all(writes)));
+  async serve(slots: readonly number[]): Promise<SlotResponse> {
+    const writes = slots.map((slot) => this.#lastWrites.get(slot)).filter((write) => write !== undefined);
+    const isStored = writes.length === 0 || (await endsInTime(this.#clock, serveTimeoutMs, Promise.all(writes)));
     return done(isStored ? codes.success : codes.busy);
   }
 
@@ -47,31 +47,31 @@ export class RetainedWrites {
    */
   async whenStored(slots: readonly number[]): Promise<void> {
     if (this.#peers.others.size === 0) return;
-    const next = (this.#next ??= { slots: new Set(), stored: nextTurn(this.#clock).then(() => this.#askAll()) });
+    const next = (this.#nextQuery ??= { slots: new Set(), stored: nextTurn(this.#clock).then(() => this.#queryAll()) });
     for (const slot of slots) next.slots.add(slot);
     await next.stored;
   }
 
-  #askAll(): Promise<unknown> {
-    const slots = [...(this.#next?.slots ?? [])];
-    this.#next = undefined;
-    return Promise.all(Array.from(this.#peers.others.keys(), (node) => this.#ask(node, slots)));
+  #queryAll(): Promise<unknown> {
+    const slots = [...(this.#nextQuery?.slots ?? [])];
+    this.#nextQuery = undefined;
+    return Promise.all(Array.from(this.#peers.others.keys(), (node) => this.#query(node, slots)));
   }
 
   /**
    * Queries one broker until it is no longer busy. If it does not respond, there is no retry: it is probably dead, and
    * then its messages were never acknowledged.
    */
-  async #ask(node: string, slots: readonly number[]): Promise<void> {
+  async #query(node: string, slots: readonly number[]): Promise<void> {
     const deadlineAt = this.#clock.now() + storedMsMax;
     while (this.#clock.now() < deadlineAt) {
-      const answer = (await this.#peers.request(node, { kind: 'retained', slots }))?.answers[0];
-      if (answer === undefined || answerToCode(answer) !== codes.busy) return;
+      const response = (await this.#peers.request(node, { kind: 'retained', slots }))?.answers[0];
+      if (response === undefined || responseToCode(response) !== codes.busy) return;
     }
   }
 }
 
 /** Maximum time that `serve` waits. It is shorter than the request timeout between brokers. */
-const answerMs = 2000;
+const serveTimeoutMs = 2000;
 /** Maximum total wait for a busy broker. It is longer than the failover of an unresponsive node takes. */
 const storedMsMax = 30_000;

@@ -8,7 +8,7 @@ import type { SlotClient } from '../machine/slot/slot-queues.js';
 import { bytesToMessage } from '../machine/slot/stored-message.js';
 
 /** The data of a session that a revocation test can inspect. */
-export interface SessionFacts {
+export interface SessionInfo {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
@@ -17,12 +17,12 @@ export interface SessionFacts {
 }
 
 /** Returns the current permissions of a user, if this node knows them. */
-export type FindRights = () => SessionRights | undefined;
+export type FindPermissions = () => SessionRights | undefined;
 
 type CheckedClient = Pick<SlotClient, 'clientId' | 'record' | 'session'>;
 
 /** Returns true if the session is no longer permitted. */
-export type SessionTest = (session: SessionFacts) => boolean;
+export type SessionTest = (session: SessionInfo) => boolean;
 
 /**
  * Applies the revocations of the last minute to the slots of this node: it ends the affected sessions, wills and
@@ -38,11 +38,11 @@ export class RevokedSessions {
   /**
    * Users that have lost a permission, with the wall time at which their sessions are checked. Ordered by that time.
    */
-  readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: FindRights }>();
+  readonly #pendingChecks = new Map<string, { readonly atMs: number; readonly findRights: FindPermissions }>();
   readonly #onChange: () => void;
   #version = 0;
   /**
-   * Wall time at which the grace period (`connectionMs`) of the latest revocation ends, or `Infinity` if none is
+   * Wall time at which the grace period (`closeGraceMs`) of the latest revocation ends, or `Infinity` if none is
    * running.
    */
   #dueMs = Number.POSITIVE_INFINITY;
@@ -55,7 +55,7 @@ export class RevokedSessions {
 
   /** True if no later tick has to check sessions. */
   get isIdle(): boolean {
-    return this.#doubted.size === 0 && this.#dueMs === Number.POSITIVE_INFINITY;
+    return this.#pendingChecks.size === 0 && this.#dueMs === Number.POSITIVE_INFINITY;
   }
 
   get isEmpty(): boolean {
@@ -75,18 +75,18 @@ export class RevokedSessions {
   }
 
   /** Schedules a check after `settleMs`, which ends the sessions that the user's permissions then still deny. */
-  scheduleCheck(user: string, findRights: FindRights): void {
-    this.#doubted.delete(user);
-    this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
+  scheduleCheck(user: string, findRights: FindPermissions): void {
+    this.#pendingChecks.delete(user);
+    this.#pendingChecks.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
     this.#onChange();
   }
 
   /** Revokes the sessions, or only the delayed wills, of a verified user or of the sessions that match a test. */
-  add(what: 'session' | 'will', whose: string | SessionTest, late?: LateChange): void {
+  add(what: 'session' | 'will', target: string | SessionTest, late?: LateChange): void {
     const nowMs = this.#clock.wallMs();
-    this.#marks[what].add(whose, nowMs, late);
+    this.#marks[what].add(target, nowMs, late);
     this.#version += 1;
-    this.#dueMs = nowMs + connectionMs;
+    this.#dueMs = nowMs + closeGraceMs;
     this.#onChange();
   }
 
@@ -96,9 +96,9 @@ export class RevokedSessions {
       this.#dueMs = Number.POSITIVE_INFINITY;
       this.#version += 1;
     }
-    if (this.#doubted.size > 0) this.#checkDoubted(nowMs);
-    this.#marks.session.forgetBefore(nowMs - keepMs);
-    this.#marks.will.forgetBefore(nowMs - keepMs);
+    if (this.#pendingChecks.size > 0) this.#runDueChecks(nowMs);
+    this.#marks.session.forgetBefore(nowMs - retentionMs);
+    this.#marks.will.forgetBefore(nowMs - retentionMs);
   }
 
   /** Ends all revoked sessions, wills and delayed messages of a slot. */
@@ -106,7 +106,7 @@ export class RevokedSessions {
     if (this.isEmpty) return;
     const { session, will } = this.#marks;
     delayed.revoke((account) => Math.max(session.findUserAt(account), will.findUserAt(account)));
-    const settledMs = this.#clock.wallMs() - connectionMs;
+    const settledMs = this.#clock.wallMs() - closeGraceMs;
     for (const client of clients.all.values()) {
       const isConnected = client.record.state === 'connected';
       if (this.#marks.session.findAt(client) <= (isConnected ? settledMs : Number.MAX_VALUE)) clients.revoke(client);
@@ -135,23 +135,26 @@ export class RevokedSessions {
    * Revokes the denied sessions of the users whose check is due. They share one test, because a role can have thousands
    * of accounts.
    */
-  #checkDoubted(nowMs: number): void {
+  #runDueChecks(nowMs: number): void {
     const due = new Map<string | undefined, SessionRights | undefined>();
-    for (const [user, { atMs, findRights }] of this.#doubted) {
+    for (const [user, { atMs, findRights }] of this.#pendingChecks) {
       if (atMs > nowMs) break;
-      this.#doubted.delete(user);
+      this.#pendingChecks.delete(user);
       due.set(user, findRights());
     }
     if (due.size > 0) this.add('session', (session) => isRefused(session, due.get(session.user)));
   }
 }
 
-function isRefused({ clientId, filters }: SessionFacts, rights: SessionRights | undefined): boolean {
+function isRefused({ clientId, filters }: SessionInfo, permissions: SessionRights | undefined): boolean {
   // A later change of the permissions schedules its own check.
-  if (rights === undefined || rights.revoked.cancelled) return false;
+  if (permissions === undefined || permissions.revoked.cancelled) return false;
   // A suspended tenant has no permissions, but keeps its sessions.
-  if (rights.scope?.tenant?.phase !== undefined) return false;
-  return !rights.allows('mqtt-session', clientId) || filters().some((wish) => !rights.allows('mqtt-subscribe', wish));
+  if (permissions.scope?.tenant?.phase !== undefined) return false;
+  return (
+    !permissions.allows('mqtt-session', clientId) ||
+    filters().some((subscription) => !permissions.allows('mqtt-subscribe', subscription))
+  );
 }
 
 /** The wall times of a revocation. */
@@ -178,13 +181,13 @@ class Marks {
     return this.#users.size + this.#tests.size === 0;
   }
 
-  add(whose: string | SessionTest, nowMs: number, late: LateChange | undefined): void {
-    const all: Map<string | SessionTest, Mark> = typeof whose === 'string' ? this.#users : this.#tests;
+  add(target: string | SessionTest, nowMs: number, late: LateChange | undefined): void {
+    const all: Map<string | SessionTest, Mark> = typeof target === 'string' ? this.#users : this.#tests;
     const changedMs = Math.min(late?.atMs ?? nowMs, nowMs);
     // An earlier change may be received after a later one, so the cutoff times never decrease.
-    const { hereMs = 0, elsewhereMs = 0 } = all.get(whose) ?? {};
-    all.delete(whose);
-    all.set(whose, {
+    const { hereMs = 0, elsewhereMs = 0 } = all.get(target) ?? {};
+    all.delete(target);
+    all.set(target, {
       heardMs: nowMs,
       hereMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
       elsewhereMs: Math.max(elsewhereMs, changedMs),
@@ -214,14 +217,14 @@ class Marks {
     const isHere = connection.node === this.#self;
     if (mark !== undefined && connection.at < (isHere ? mark.hereMs : mark.elsewhereMs)) return mark.heardMs;
     for (const [test, { heardMs }] of this.#tests) {
-      const facts: SessionFacts = {
+      const info: SessionInfo = {
         clientId,
         user: connection.user,
         remote: connection.remote,
         filters: () => [...(session?.subscriptions.values() ?? [])],
         willTopic: () => will && bytesToMessage(will.message, 0)?.topic,
       };
-      if (connection.at < heardMs && test(facts)) return heardMs;
+      if (connection.at < heardMs && test(info)) return heardMs;
     }
     return Number.POSITIVE_INFINITY;
   }
@@ -231,9 +234,9 @@ class Marks {
  * Grace period in which the node of a connection can close it itself. That node can send the client the reason, and
  * withholds the will from its device gateway.
  */
-const connectionMs = 500;
+const closeGraceMs = 500;
 /** How long a revocation is remembered. */
-const keepMs = 60_000;
+const retentionMs = 60_000;
 
 function forgetBefore<Key>(marks: Map<Key, Mark>, oldestMs: number): void {
   for (const [key, { heardMs }] of marks) {

@@ -1,9 +1,9 @@
-import type { Answer, CommandsRequest, PeerReply } from '../machine/slot/commands.js';
+import type { SlotResponse, CommandsRequest, PeerReply } from '../machine/slot/commands.js';
 
 /** The result of applying as many commands of a request as fit into one turn of the event loop. */
 export interface ServedPart<Slot> {
   /** One response for each command that was applied. */
-  readonly answers: readonly Answer[];
+  readonly answers: readonly SlotResponse[];
   /** The slots that received these commands. */
   readonly served: readonly Slot[];
   /** Resolves with the indexes of the served slots whose changes are stored. */
@@ -45,8 +45,8 @@ export async function serveInParts<Slot extends { readonly index: number }>(
   }
   let confirmed = await first.confirmed;
   for (const next of later) {
-    const also = new Set(await next);
-    confirmed = confirmed.filter((index) => also.has(index));
+    const alsoConfirmed = new Set(await next);
+    confirmed = confirmed.filter((index) => alsoConfirmed.has(index));
   }
   return { confirmed, answers };
 }

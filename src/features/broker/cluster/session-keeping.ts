@@ -2,7 +2,7 @@ import type { ReplicationFactor } from '../../../host/copies.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 
 /** How the cluster replicates sessions and retained messages. */
-export interface SessionKeeping {
+export interface SessionReplication {
   readonly copies: 1 | 2 | 3;
   /**
    * If true, a slot never has two owners. The sides of a partition cannot merge sessions without loss: packet
@@ -13,12 +13,12 @@ export interface SessionKeeping {
 
 /**
  * Derives the replication settings. The broker's `sessionCopies` takes precedence over the node's option `copies`
- * (`nodeCopies`).
+ * (`nodeReplicas`).
  */
-export function toSessionKeeping(
+export function toSessionReplication(
   { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
-  nodeCopies: ReplicationFactor | undefined,
-): SessionKeeping {
-  const copies = sessionCopies ?? nodeCopies ?? 2;
-  return { copies, strict: nodeCopies !== undefined && copies > 1 };
+  nodeReplicas: ReplicationFactor | undefined,
+): SessionReplication {
+  const copies = sessionCopies ?? nodeReplicas ?? 2;
+  return { copies, strict: nodeReplicas !== undefined && copies > 1 };
 }

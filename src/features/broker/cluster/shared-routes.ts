@@ -9,7 +9,7 @@ import type { BrokerSessions } from '../broker-sessions.js';
 import type { ClientReports } from '../client-reports.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import type { Outcome } from './outcome.js';
-import { answerToCode } from './slot-outbox.js';
+import { responseToCode } from './slot-outbox.js';
 
 export interface SharedRoutesDeps {
   readonly cluster: BrokerCluster;
@@ -24,7 +24,7 @@ export class SharedRoutes {
   readonly #deps: SharedRoutesDeps;
   readonly #view: MemberView;
   /** Number of messages in flight from this node to each member. */
-  readonly #travelling = new WeakMap<SharedMember, number>();
+  readonly #inFlight = new WeakMap<SharedMember, number>();
 
   constructor(deps: SharedRoutesDeps) {
     const { cluster, sessions, random, strategy } = deps;
@@ -37,7 +37,7 @@ export class SharedRoutes {
       countPending: (member) => {
         const session = sessions.findSession(member.connection);
         return (
-          (this.#travelling.get(member) ?? 0) + (session === undefined ? 0 : session.sentCount + session.queuedCount)
+          (this.#inFlight.get(member) ?? 0) + (session === undefined ? 0 : session.sentCount + session.queuedCount)
         );
       },
     };
@@ -97,15 +97,15 @@ export class SharedRoutes {
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared };
     // One job may send several commands to a slot, so each shared subscription gets its own source for deduplication.
     const job = serial && { source: `${serial.source} ${shared}`, number: serial.number };
-    return answerToCode(
+    return responseToCode(
       await cluster.request(clientId, { kind: 'give', clientId, terms, message: cluster.toBytes(message), job }),
     );
   }
 
   async #track(member: SharedMember, outcome: Promise<number>): Promise<number> {
-    this.#travelling.set(member, (this.#travelling.get(member) ?? 0) + 1);
+    this.#inFlight.set(member, (this.#inFlight.get(member) ?? 0) + 1);
     const code = await outcome;
-    this.#travelling.set(member, (this.#travelling.get(member) ?? 1) - 1);
+    this.#inFlight.set(member, (this.#inFlight.get(member) ?? 1) - 1);
     return code;
   }
 }

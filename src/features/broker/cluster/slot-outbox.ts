@@ -1,7 +1,7 @@
 import { must } from '../../../base/assert.js';
 import { after, type Clock } from '../../../base/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
+import { type SlotResponse, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
 import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
 
 export interface SlotOutboxDeps {
@@ -14,7 +14,7 @@ export interface SlotOutboxDeps {
 }
 
 /** A command that is not yet confirmed by all its slots. Their queues share this object. */
-interface Posted extends NumberedCommand {
+interface PostedCommand extends NumberedCommand {
   readonly deadlineAt: number;
   /** True if the command may be delayed to share a request with later ones. */
   readonly mayWait: boolean;
@@ -26,15 +26,15 @@ interface Posted extends NumberedCommand {
    */
   listedIn: object | undefined;
   /** The combined responses so far. */
-  answer: Answer | undefined;
+  answer: SlotResponse | undefined;
   /** The caller's callback. It is cleared when it is called, which may be on a timeout. */
-  onAnswer: ((answer: Answer) => void) | undefined;
+  onAnswer: ((response: SlotResponse) => void) | undefined;
 }
 
 interface SlotQueue {
   readonly slot: number;
   /** Unconfirmed commands, in order of their numbers. */
-  readonly posted: Posted[];
+  readonly posted: PostedCommand[];
   /**
    * Number of leading commands whose deadlines need no further check. Timed-out commands stay queued, so each tick
    * would otherwise scan the whole backlog of an overload.
@@ -97,30 +97,30 @@ export class SlotOutbox {
    * Sends a command to one or more slots. If they do not confirm it in time, the response is `codes.busy`, and the
    * command may still arrive. `check` and the commands of jobs have no deadline, because no client waits for them.
    */
-  post(slots: readonly number[], command: Command, onAnswer?: (answer: Answer) => void): void {
-    this.#post(slots, command, onAnswer, false);
+  post(slots: readonly number[], command: Command, onResponse?: (response: SlotResponse) => void): void {
+    this.#post(slots, command, onResponse, false);
   }
 
   /**
    * Like `post`, for a command that nobody waits for. It shares the request and the write of the next command for its
-   * slot, or is sent within `soonMs`.
+   * slot, or is sent within `batchDelayMs`.
    */
   postSoon(slots: readonly number[], command: Command): void {
     this.#post(slots, command, undefined, true);
   }
 
-  #post(slots: readonly number[], command: Command, onAnswer: Posted['onAnswer'], mayWait: boolean): void {
+  #post(slots: readonly number[], command: Command, onResponse: PostedCommand['onAnswer'], mayWait: boolean): void {
     if (this.#isStopped) {
-      onAnswer?.(done(codes.busy));
+      onResponse?.(done(codes.busy));
       return;
     }
-    const isPatient = command.kind === 'check' || ('job' in command && command.job !== undefined);
-    if (!isPatient && sizeOf(command) > messageBytesMax) {
+    const hasNoDeadline = command.kind === 'check' || ('job' in command && command.job !== undefined);
+    if (!hasNoDeadline && sizeOf(command) > messageBytesMax) {
       this.#deps.counters.messagesRefused += 1;
-      onAnswer?.(done(codes.quota));
+      onResponse?.(done(codes.quota));
       return;
     }
-    const deadlineAt = isPatient ? Number.POSITIVE_INFINITY : this.#deps.clock.now() + answerMsMax;
+    const deadlineAt = hasNoDeadline ? Number.POSITIVE_INFINITY : this.#deps.clock.now() + commandTimeoutMs;
     this.#number += 1;
     this.#bytes += sizeOf(command);
     const posted = {
@@ -132,18 +132,18 @@ export class SlotOutbox {
       slotsLeft: slots.length,
       listedIn: undefined,
       answer: undefined,
-      onAnswer,
+      onAnswer: onResponse,
     };
     for (const slot of slots) {
       const queue = this.#queueOf(slot);
       queue.posted.push(posted);
-      if (mayWait) this.#planSoon(queue);
-      else if (!queue.isUrgent) this.#plan(queue);
+      if (mayWait) this.#scheduleDelayed(queue);
+      else if (!queue.isUrgent) this.#schedule(queue);
     }
   }
 
   /** Like `post`, but returns the response as a promise. */
-  request(slots: readonly number[], command: Command): Promise<Answer> {
+  request(slots: readonly number[], command: Command): Promise<SlotResponse> {
     return new Promise((resolve) => this.post(slots, command, resolve));
   }
 
@@ -151,7 +151,7 @@ export class SlotOutbox {
   onMoved(slot: number): void {
     const queue = this.#queueOf(slot);
     queue.owner = undefined;
-    this.#plan(queue);
+    this.#schedule(queue);
   }
 
   /** Retries failed requests, and times out overdue commands. */
@@ -159,13 +159,13 @@ export class SlotOutbox {
     if (this.isEmpty) return;
     const now = this.#deps.clock.now();
     for (const queue of this.#queues.values()) {
-      if (now >= queue.retryAt) this.#plan(queue);
+      if (now >= queue.retryAt) this.#schedule(queue);
       for (; queue.lookedAt < queue.posted.length; queue.lookedAt += 1) {
         const posted = must(queue.posted[queue.lookedAt], 'a posted command');
         if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
         if (posted.deadlineAt > now) break;
         this.#deps.counters.slotTimeouts += 1;
-        answer(posted, done(codes.busy));
+        response(posted, done(codes.busy));
       }
     }
   }
@@ -173,7 +173,7 @@ export class SlotOutbox {
   stop(): void {
     this.#isStopped = true;
     for (const queue of this.#queues.values()) {
-      for (const posted of queue.posted.splice(0)) answer(posted, done(codes.busy));
+      for (const posted of queue.posted.splice(0)) response(posted, done(codes.busy));
     }
   }
 
@@ -190,24 +190,24 @@ export class SlotOutbox {
    * Schedules the commands that were posted during a request. They stay delayed if all of them may wait and the
    * batching timer has not fired.
    */
-  #planRest(queue: SlotQueue): void {
+  #scheduleRemaining(queue: SlotQueue): void {
     if (this.#waiting.has(queue) && queue.posted.every(({ mayWait }) => mayWait)) queue.isUrgent = false;
-    else this.#plan(queue);
+    else this.#schedule(queue);
   }
 
-  #planSoon(queue: SlotQueue): void {
+  #scheduleDelayed(queue: SlotQueue): void {
     const { clock } = this.#deps;
-    if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), soonMs), this.#endWaits);
+    if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), batchDelayMs), this.#endWaits);
     this.#waiting.add(queue);
   }
 
   readonly #endWaits = (): void => {
-    for (const queue of this.#waiting) this.#plan(queue);
+    for (const queue of this.#waiting) this.#schedule(queue);
     this.#waiting.clear();
   };
 
   /** Schedules a queue for the next flush, unless it is empty or already sending. */
-  #plan(queue: SlotQueue): void {
+  #schedule(queue: SlotQueue): void {
     queue.isUrgent = queue.posted.length > 0;
     if (queue.isSending || !queue.isUrgent) return;
     if (this.#due.size === 0) this.#deps.clock.afterTurn(() => this.#flush());
@@ -246,7 +246,7 @@ export class SlotOutbox {
         continue;
       }
       queue.lookedAt = Math.max(0, queue.lookedAt - removeUpTo(queue.posted, last));
-      this.#planRest(queue);
+      this.#scheduleRemaining(queue);
     }
     let index = 0;
     for (const posted of commands) {
@@ -256,13 +256,13 @@ export class SlotOutbox {
       posted.answer = combine(posted, next);
       if (posted.slotsLeft > 0) continue;
       this.#bytes -= sizeOf(posted.command);
-      answer(posted, posted.answer);
+      response(posted, posted.answer);
     }
   }
 }
 
 /** Removes the commands up to the number `last`, which the slot has confirmed. Returns how many were removed. */
-function removeUpTo(all: Posted[], last: number): number {
+function removeUpTo(all: PostedCommand[], last: number): number {
   let count = 0;
   for (const posted of all) {
     if (posted.number > last) break;
@@ -275,8 +275,8 @@ function removeUpTo(all: Posted[], last: number): number {
 }
 
 /** The oldest commands of these slots that fit into one request. */
-function firstCommands(queues: readonly SlotQueue[]): Posted[] {
-  const all: Posted[] = [];
+function firstCommands(queues: readonly SlotQueue[]): PostedCommand[] {
+  const all: PostedCommand[] = [];
   let isSorted = true;
   let last = 0;
   for (const queue of queues) {
@@ -298,28 +298,28 @@ function firstCommands(queues: readonly SlotQueue[]): Posted[] {
 }
 
 /** Merges the responses to a command for several slots, which gets one from each owner. */
-function combine({ command, answer: known }: Posted, next: Answer): Answer {
+function combine({ command, answer: known }: PostedCommand, next: SlotResponse): SlotResponse {
   if (known?.kind === 'slots' && next.kind === 'slots') {
     return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
   }
-  if (command.kind !== 'publish' || known?.kind !== 'done' || answerToCode(next) === codes.busy) return next;
+  if (command.kind !== 'publish' || known?.kind !== 'done' || responseToCode(next) === codes.busy) return next;
   // One slot without capacity is enough to withhold the acknowledgement.
   return known.code === codes.success || known.code === codes.busy ? known : next;
 }
 
-function answer(posted: Posted, value: Answer): void {
+function response(posted: PostedCommand, value: SlotResponse): void {
   const { onAnswer } = posted;
   posted.onAnswer = undefined;
   onAnswer?.(value);
 }
 
 /** The reason code of a response. */
-export function answerToCode(value: Answer): number {
+export function responseToCode(value: SlotResponse): number {
   return value.kind === 'done' ? value.code : codes.success;
 }
 
 /** Maximum batching delay of `postSoon`. */
-const soonMs = 20;
+const batchDelayMs = 20;
 /**
  * Commands retried per millisecond, so that a full request waits about a second. Resending a failover's backlog on
  * every tick would take the CPU time that the failover needs.
@@ -329,4 +329,4 @@ const retriesPerMs = 4;
 const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;
 /** Timeout of a command. It is longer than a node needs to detect that it is partitioned. */
-const answerMsMax = 60_000;
+const commandTimeoutMs = 60_000;

@@ -1,5 +1,5 @@
 import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
-import type { Answer, ListRequest } from '../machine/slot/commands.js';
+import type { SlotResponse, ListRequest } from '../machine/slot/commands.js';
 import type { BrokerCluster } from './broker-cluster.js';
 
 /** A list whose items are spread over all slots. */
@@ -7,7 +7,7 @@ export interface SortedList<T> {
   readonly request: ListRequest;
   readonly keyOf: (item: T) => string;
   /** Converts the response of a node or slot to a page. Throws if the response is not a list of items. */
-  readonly toPage: (answer: Answer) => SortedPage<T>;
+  readonly toPage: (response: SlotResponse) => SortedPage<T>;
 }
 
 /**

@@ -5,13 +5,13 @@ import type { Session, Subscription } from '../machine/session.js';
 import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-host.js';
 
 const deletesPerSlice = 500;
-const knownTopicsMax = 10_000;
+const cachedTopicsMax = 10_000;
 /**
  * Longest topic that is cached. Longer topics and larger results would take too much memory, and the search is only a
  * small part of their cost.
  */
-const knownLengthMax = 256;
-const knownSubscriptionsMax = 4;
+const cachedTopicLengthMax = 256;
+const cachedSubscriptionsMax = 4;
 
 /**
  * Index of the stored subscriptions of all slots of a node. A session or slot ends in one step, so its filters stop
@@ -23,7 +23,7 @@ export class StoredSubscribers {
   /** Subscribers that are marked as ended but are still in the tree. A list is much faster to fill than a set. */
   readonly #ended: (readonly [filter: string, subscriber: StoredSubscriber])[] = [];
   /** Cache of the matching sessions of recently used topics. Every change of a subscription clears it. */
-  readonly #known = new Map<string, readonly MatchingSession[]>();
+  readonly #cache = new Map<string, readonly MatchingSession[]>();
 
   constructor(clock: Clock) {
     this.#slices = new SliceQueue(clock);
@@ -32,18 +32,18 @@ export class StoredSubscribers {
   /** Adds a subscriber. Each subscriber has one filter, and may be added only once. */
   add(filter: string, subscriber: StoredSubscriber): void {
     this.#tree.add(filter, subscriber);
-    if (this.#known.size > 0) this.#known.clear();
+    if (this.#cache.size > 0) this.#cache.clear();
   }
 
   delete(filter: string, subscriber: StoredSubscriber): void {
     subscriber.isEnded = true;
-    if (this.#known.size > 0) this.#known.clear();
+    if (this.#cache.size > 0) this.#cache.clear();
     if (this.#ended.push([filter, subscriber]) === 1) this.#slices.add(this.#sweep());
   }
 
   /** Returns the sessions with a matching subscription, without duplicates. */
   find(topic: string): readonly MatchingSession[] {
-    return this.#known.get(topic) ?? this.#search(topic);
+    return this.#cache.get(topic) ?? this.#search(topic);
   }
 
   #search(topic: string): readonly MatchingSession[] {
@@ -59,9 +59,9 @@ export class StoredSubscribers {
       }
     });
     const sessions = [...found.values()];
-    if (count > knownSubscriptionsMax || topic.length > knownLengthMax) return sessions;
-    if (this.#known.size >= knownTopicsMax) this.#known.clear();
-    this.#known.set(topic, sessions);
+    if (count > cachedSubscriptionsMax || topic.length > cachedTopicLengthMax) return sessions;
+    if (this.#cache.size >= cachedTopicsMax) this.#cache.clear();
+    this.#cache.set(topic, sessions);
     return sessions;
   }
 

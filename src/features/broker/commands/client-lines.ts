@@ -56,7 +56,7 @@ export function denyRuleToLine({ by, value, untilMs, reason }: DenyRule): string
   return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
 }
 
-const outcomeTexts: Readonly<Record<RebalanceReport['outcome'], string>> = {
+const outcomeMessages: Readonly<Record<RebalanceReport['outcome'], string>> = {
   balanced: 'balanced',
   sticky:
     'not balanced: the clients do not reconnect to the emptier nodes; check their addresses and the load balancer',
@@ -71,6 +71,6 @@ export function rebalanceToLines({ outcome, disconnected, nodes }: RebalanceRepo
   return [
     ...nodes.map(({ node, before, after }) => `${node}  ${before} -> ${after} clients`),
     `disconnected ${disconnected}`,
-    outcomeTexts[outcome],
+    outcomeMessages[outcome],
   ];
 }

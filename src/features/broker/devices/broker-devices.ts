@@ -24,11 +24,11 @@ export function createBrokerDevices(
     if (reported.has(first)) return;
     reported.add(first);
     const form = protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
-    const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
-    logger.warn(text, { topic: topic.slice(0, 200) });
+    const message = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
+    logger.warn(message, { topic: topic.slice(0, 200) });
   };
-  const ofTenants = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
+  const tenantProtocol = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
   const isPrivateTopic = (topic: string, tenant: string | undefined): boolean =>
-    (tenant === undefined ? protocol : ofTenants)?.isPrivateTopic?.(topic) === true;
+    (tenant === undefined ? protocol : tenantProtocol)?.isPrivateTopic?.(topic) === true;
   return { accept, hasJson, findCommandsIn, isPrivateTopic, reportUnwanted, replay: new RetainedReplay() };
 }

@@ -10,7 +10,7 @@ interface Command {
 }
 
 /** The limits and error messages of a `CommandWindow`. */
-export interface CommandRules {
+export interface CommandWindowOptions {
   /** The lowest packet identifier that the window uses. */
   readonly firstId: number;
   /** If true, a command gets the lowest free identifier. Otherwise identifiers are assigned round robin. */
@@ -28,11 +28,11 @@ export class CommandWindow {
   readonly #sentMax: () => number;
   readonly #sent = new Map<number, Command>();
   readonly #waiting: Command[] = [];
-  readonly #rules: CommandRules;
+  readonly #options: CommandWindowOptions;
   #lastId = idMax;
 
-  constructor(rules: CommandRules, sentMax: () => number) {
-    this.#rules = rules;
+  constructor(options: CommandWindowOptions, sentMax: () => number) {
+    this.#options = options;
     this.#sentMax = sentMax;
   }
 
@@ -42,8 +42,8 @@ export class CommandWindow {
 
   /** Resolves when the client has acknowledged the command. */
   send(key: object, write: Command['write']): Promise<void> {
-    if (this.#waiting.length >= this.#rules.waitingMax) {
-      return Promise.reject(new ClusterError('overloaded', this.#rules.texts.full));
+    if (this.#waiting.length >= this.#options.waitingMax) {
+      return Promise.reject(new ClusterError('overloaded', this.#options.texts.full));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ key, write, resolve, reject });
@@ -55,7 +55,7 @@ export class CommandWindow {
   withdraw(key: object): boolean {
     const index = this.#waiting.findIndex((command) => command.key === key);
     if (index < 0) return false;
-    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', this.#rules.texts.withdrawn));
+    this.#waiting.splice(index, 1)[0]?.reject(new ClusterError('unavailable', this.#options.texts.withdrawn));
     return true;
   }
 
@@ -63,23 +63,23 @@ export class CommandWindow {
     const command = this.#sent.get(packetId);
     this.#sent.delete(packetId);
     if (code < 0x80) command?.resolve();
-    else command?.reject(new ClusterError('rejected', this.#rules.refusalToText(code)));
+    else command?.reject(new ClusterError('rejected', this.#options.refusalToText(code)));
     this.proceed();
   }
 
   /** Rejects all commands. Called when the connection has ended. */
   end(): void {
     for (const { reject } of this.#sent.values()) {
-      reject(new ClusterError('link-lost', this.#rules.texts.unacknowledged));
+      reject(new ClusterError('link-lost', this.#options.texts.unacknowledged));
     }
     for (const { reject } of this.#waiting) {
-      reject(new ClusterError('unavailable', this.#rules.texts.unsent));
+      reject(new ClusterError('unavailable', this.#options.texts.unsent));
     }
   }
 
   /** Sends the commands that the client has capacity for. */
   proceed(): void {
-    while (this.#sent.size < Math.min(this.#sentMax(), idMax - this.#rules.firstId + 1)) {
+    while (this.#sent.size < Math.min(this.#sentMax(), idMax - this.#options.firstId + 1)) {
       const command = this.#waiting.shift();
       if (command === undefined) return;
       const packetId = this.#nextId();
@@ -89,7 +89,7 @@ export class CommandWindow {
   }
 
   #nextId(): number {
-    const { firstId, reusesIds } = this.#rules;
+    const { firstId, reusesIds } = this.#options;
     if (reusesIds) this.#lastId = idMax;
     do this.#lastId = this.#lastId === idMax ? firstId : this.#lastId + 1;
     while (this.#sent.has(this.#lastId));

@@ -8,7 +8,7 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { packetIdMax, type SessionLink } from '../machine/session.js';
 import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   CloseReason,
   DeviceClient,
   DeviceClientHandlers,
@@ -18,7 +18,7 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../../devices/api/device.js';
-import { isAnswerFilter } from '../../devices/api/answer-filter.js';
+import { isResponseFilter } from '../../devices/api/answer-filter.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
@@ -29,7 +29,7 @@ import type { LoginPass } from '../../devices/api/login-pass.js';
 import { findPass } from '../access/admitted.js';
 import { toPublisher } from '../api/event-message.js';
 import type { ClientReports } from '../client-reports.js';
-import { type CommandRules, commandTooLarge, CommandWindow } from './command-window.js';
+import { type CommandWindowOptions, commandTooLarge, CommandWindow } from './command-window.js';
 import type { ReadRetained, RetainedReplay } from './retained-replay.js';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 
@@ -118,7 +118,7 @@ export class DeviceView implements DeviceClient {
   /** True if the client may only request its own secret (provisioning). */
   readonly #isEnrolling: boolean;
   readonly #findChild: LoginPass['findChild'];
-  #hasGotCommand = false;
+  #hasReceivedCommand = false;
   #hasEnded = false;
   #isEndPostponed = false;
 
@@ -193,12 +193,12 @@ export class DeviceView implements DeviceClient {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     this.#checkConnected();
     const filters = this.#findFilters(topic);
-    const isWanted = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
-    if (!isWanted || !this.#mayGet(topic)) {
+    const isDeliverable = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
+    if (!isDeliverable || !this.#mayRead(topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
-    this.#hasGotCommand = true;
+    this.#hasReceivedCommand = true;
     const message = new Message({
       topic: this.#root + topic,
       payload,
@@ -224,7 +224,7 @@ export class DeviceView implements DeviceClient {
     if (this.#isEndPostponed) throw new ClusterError('unavailable', `client ${this.clientId} moves to another node`);
   }
 
-  #mayGet(topic: string): boolean {
+  #mayRead(topic: string): boolean {
     if (this.pass?.readsCommands === true) return !this.#principal.revoked.cancelled;
     return this.#principal.allowsAtGateway('mqtt-read', this.#root + topic);
   }
@@ -236,7 +236,7 @@ export class DeviceView implements DeviceClient {
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
     if (this.speaksOnlyJson || !topic.startsWith(this.#root)) return false;
-    const own = this.#toOwn(topic);
+    const own = this.#stripRoot(topic);
     if (this.#findChild?.(own) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(own);
     const { devices } = principal.scope;
     const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), own);
@@ -256,20 +256,20 @@ export class DeviceView implements DeviceClient {
     return filters.some(({ isShared }) => isShared) ? 'shared' : 'plain';
   }
 
-  replayRetained(wish: RetainedWish): void {
-    this.#replay(wish).catch((error: unknown) => {
+  replayRetained(request: RetainedWish): void {
+    this.#replay(request).catch((error: unknown) => {
       this.#reports.add('unreadable', this.clientId, `the retained messages about its devices: ${errorText(error)}`);
     });
   }
 
-  async #replay(wish: RetainedWish): Promise<void> {
-    const [{ readRetained }, { parent }] = [this.#client, wish];
-    const messages = await this.#devices.replay?.find(this.#toBrokerWish(wish), this.clientId, readRetained);
+  async #replay(request: RetainedWish): Promise<void> {
+    const [{ readRetained }, { parent }] = [this.#client, request];
+    const messages = await this.#devices.replay?.find(this.#toBrokerQuery(request), this.clientId, readRetained);
     for (const { topic, payload } of messages ?? []) {
       if (this.#hasEnded) return;
       const isRetained = parent !== undefined;
       await this.#handlers?.onMessage({
-        topic: this.#toOwn(topic),
+        topic: this.#stripRoot(topic),
         payload,
         qos: 0,
         headers: noHeaders,
@@ -279,13 +279,13 @@ export class DeviceView implements DeviceClient {
     }
   }
 
-  #toBrokerWish(wish: RetainedWish): RetainedWish {
-    if (this.tenant === undefined) return wish;
-    const topics = wish.topics.map((one) => ({
+  #toBrokerQuery(request: RetainedWish): RetainedWish {
+    if (this.tenant === undefined) return request;
+    const topics = request.topics.map((one) => ({
       filter: this.#root + one.filter,
-      match: (topic: string) => one.match(this.#toOwn(topic)),
+      match: (topic: string) => one.match(this.#stripRoot(topic)),
     }));
-    return { ...wish, topics };
+    return { ...request, topics };
   }
 
   withdraw(command: TransportMessage): boolean {
@@ -302,7 +302,7 @@ export class DeviceView implements DeviceClient {
 
   /** Whether the client's own messages on this topic are withheld from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
-    return this.#echoes?.has(this.#toOwn(topic)) === true;
+    return this.#echoes?.has(this.#stripRoot(topic)) === true;
   }
 
   /**
@@ -311,16 +311,16 @@ export class DeviceView implements DeviceClient {
    */
   isPrivate(topic: string): boolean {
     if (this.#isEnrolling) return true;
-    return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#toOwn(topic), this.tenant) === true;
+    return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#stripRoot(topic), this.tenant) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not a device message. */
   onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
-    const topic = this.#toOwn(message.topic);
-    const given = properties?.userProperties;
+    const topic = this.#stripRoot(message.topic);
+    const userProperties = properties?.userProperties;
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
-    const headers = given === undefined ? noHeaders : toHeaders(given, publisher);
+    const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
     // The retain flag alone does not identify a copied message: devices set it on live messages, and bridges forward
     // it.
@@ -329,8 +329,8 @@ export class DeviceView implements DeviceClient {
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onOwnTopic(topic);
-    if (given?.some(([name]) => !Object.hasOwn(headers, name)) === true) {
-      this.#reports.add('headersDropped', this.clientId, headersText, topic);
+    if (userProperties?.some(([name]) => !Object.hasOwn(headers, name)) === true) {
+      this.#reports.add('headersDropped', this.clientId, headersLimitMessage, topic);
     }
     return outcome;
   }
@@ -341,13 +341,13 @@ export class DeviceView implements DeviceClient {
   }
 
   onSubscribe(text: string, qos: Qos): void {
-    const filter = this.#toOwn(text);
+    const filter = this.#stripRoot(text);
     if (filter.startsWith('$')) return this.#onSharedSubscribe(filter, qos);
     // A filter for responses is not a subscription to commands. `send` finds it in the session.
-    if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isAnswerFilter(filter)) return;
+    if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isResponseFilter(filter)) return;
     const commands = this.#devices.findCommandsIn(filter);
-    const wish = { filter: this.#root + (commands ?? filter), group: undefined };
-    if (!this.#principal.allows('mqtt-subscribe', wish)) return;
+    const request = { filter: this.#root + (commands ?? filter), group: undefined };
+    if (!this.#principal.allows('mqtt-subscribe', request)) return;
     const mayOnlyWatch = commands !== undefined;
     if (this.#open()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
@@ -358,9 +358,9 @@ export class DeviceView implements DeviceClient {
    * group must not take a device over from each other.
    */
   #onSharedSubscribe(text: string, qos: Qos): void {
-    const wish = parseFilter(text);
-    if (wish?.group === undefined || !this.#principal.allows('mqtt-subscribe', wish)) return;
-    const filter = this.#toOwn(wish.filter);
+    const request = parseFilter(text);
+    if (request?.group === undefined || !this.#principal.allows('mqtt-subscribe', request)) return;
+    const filter = this.#stripRoot(request.filter);
     if (this.#open()?.onSharedSubscribe?.(filter) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(text, { filter, isShared: true, qos, mayOnlyWatch: true });
   }
@@ -370,7 +370,7 @@ export class DeviceView implements DeviceClient {
   }
 
   onUnsubscribe(text: string): void {
-    const filter = this.#toOwn(text);
+    const filter = this.#stripRoot(text);
     if (this.#filters?.delete(filter) === true) this.#handlers?.onUnsubscribe(filter);
   }
 
@@ -386,7 +386,7 @@ export class DeviceView implements DeviceClient {
     this.#filters = undefined;
     this.#window?.end();
     if (will !== undefined) void this.onMessage(will);
-    if (!this.#isEndPostponed) this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
+    if (!this.#isEndPostponed) this.#handlers?.onClosed(hasLeft ? 'left' : (endReasons.get(code) ?? 'protocol'));
   }
 
   /**
@@ -406,7 +406,7 @@ export class DeviceView implements DeviceClient {
   }
 
   /** Removes the tenant's prefix from a topic or filter. A shared subscription is returned unchanged. */
-  #toOwn(text: string): string {
+  #stripRoot(text: string): string {
     return this.tenant !== undefined && text.startsWith(this.#root) ? text.slice(this.#root.length) : text;
   }
 
@@ -420,7 +420,8 @@ export class DeviceView implements DeviceClient {
     if (filter === undefined) return;
     filter.mayOnlyWatch = false;
     // An event alone does not prove that these topics belong to a device.
-    const isDevice = kind === 'report' || this.#hasGotCommand || this.#handlers?.isDevice?.({ product, id }) === true;
+    const isDevice =
+      kind === 'report' || this.#hasReceivedCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;
     this.#echoes ??= new Set();
     if (this.#echoes.size >= echoesMax || this.#echoes.has(topic)) return;
@@ -428,7 +429,7 @@ export class DeviceView implements DeviceClient {
   }
 }
 
-const commandRules: CommandRules = {
+const commandRules: CommandWindowOptions = {
   firstId: packetIdMax + 1,
   reusesIds: true,
   waitingMax: 128,
@@ -441,7 +442,7 @@ const commandRules: CommandRules = {
   refusalToText: (code) => `the client refused the command with 0x${code.toString(16)}`,
 };
 const echoesMax = 1000;
-const headersText = `an event has at most ${headersMax - 1} of them, in ${headersBytesMax} bytes`;
+const headersLimitMessage = `an event has at most ${headersMax - 1} of them, in ${headersBytesMax} bytes`;
 const noHeaders = Object.freeze({});
 const closeCodes = {
   'not-authorized': codes.notAuthorized,
@@ -449,7 +450,7 @@ const closeCodes = {
   stopping: codes.stopping,
 } as const;
 /** Maps the reason code with which the broker ended a connection to the reason that the gateway gets. */
-const ends = new Map<number | undefined, ClientEnd>([
+const endReasons = new Map<number | undefined, DisconnectReason>([
   [undefined, 'lost'],
   [codes.keepAlive, 'silent'],
   [codes.takenOver, 'taken-over'],
@@ -471,11 +472,11 @@ function toHeaders(
   publisher: string | undefined,
 ): Readonly<Record<string, string>> {
   let capacity = headersBytesMax - 64 - (publisher === undefined ? 0 : 16 + 3 * publisher.length);
-  const kept = [...new Map(properties)].filter(([name, value]) => {
+  const fitting = [...new Map(properties)].filter(([name, value]) => {
     const size = 3 * (name.length + value.length);
     if (name === '' || size > capacity) return false;
     capacity -= size;
     return true;
   });
-  return Object.fromEntries(kept.slice(0, headersMax - (publisher === undefined ? 1 : 2)));
+  return Object.fromEntries(fitting.slice(0, headersMax - (publisher === undefined ? 1 : 2)));
 }

@@ -5,7 +5,7 @@ import type { RetainedWish } from '../../devices/api/device.js';
 export type ReadRetained = (filter: string) => AsyncIterable<Iterable<Message>>;
 
 /** One read of retained messages, and the clients that wait for it. */
-interface Reading {
+interface SharedRead {
   readonly publishers: Set<string>;
   readonly found: Promise<ReadonlyMap<string, readonly Message[]>>;
 }
@@ -16,29 +16,29 @@ interface Reading {
  */
 export class RetainedReplay {
   /** The reads that have not started, which more clients can still join. */
-  readonly #next = new Map<RetainedWish, Reading>();
+  readonly #next = new Map<RetainedWish, SharedRead>();
   #last: Promise<unknown> = Promise.resolve();
 
   /**
    * Returns the retained messages for a client. Clients with the same query share a read. Rejects with `unavailable` if
    * a part of the broker does not respond.
    */
-  async find(wish: RetainedWish, clientId: string, read: ReadRetained): Promise<readonly Message[]> {
-    const reading = this.#next.get(wish) ?? this.#plan(wish, read);
-    const publisher = wish.parent === undefined ? clientId : '';
-    reading.publishers.add(publisher);
-    return (await reading.found).get(publisher) ?? [];
+  async find(query: RetainedWish, clientId: string, read: ReadRetained): Promise<readonly Message[]> {
+    const sharedRead = this.#next.get(query) ?? this.#schedule(query, read);
+    const publisher = query.parent === undefined ? clientId : '';
+    sharedRead.publishers.add(publisher);
+    return (await sharedRead.found).get(publisher) ?? [];
   }
 
-  #plan(wish: RetainedWish, read: ReadRetained): Reading {
+  #schedule(query: RetainedWish, read: ReadRetained): SharedRead {
     const publishers = new Set<string>();
     const found = this.#last.then(() => {
-      this.#next.delete(wish);
-      return readByPublisher(wish, publishers, read);
+      this.#next.delete(query);
+      return readByPublisher(query, publishers, read);
     });
     // A failure reaches the waiting clients through `found`, and must not stop the next read.
     this.#last = Promise.allSettled([found]).then(() => undefined);
-    this.#next.set(wish, { publishers, found });
+    this.#next.set(query, { publishers, found });
     return { publishers, found };
   }
 }
@@ -49,13 +49,13 @@ async function readByPublisher(
   read: ReadRetained,
 ): Promise<ReadonlyMap<string, readonly Message[]>> {
   const found = new Map(Array.from(publishers, (publisher): [string, Message[]] => [publisher, []]));
-  for (const wanted of topics) {
-    for await (const page of read(wanted.filter)) {
+  for (const entry of topics) {
+    for await (const page of read(entry.filter)) {
       for (const message of page) {
         // The broker also retains messages that the gateway has refused, so a client gets only the announcements that
         // it has published itself.
         const own = found.get(parent === undefined ? message.publisher : '');
-        if (own !== undefined && wanted.match(message.topic) !== undefined) own.push(message);
+        if (own !== undefined && entry.match(message.topic) !== undefined) own.push(message);
       }
     }
   }

@@ -28,7 +28,7 @@ export class ConnectQueue {
 
   add(connection: Connection): void {
     this.#waiting.add(connection, this.#clock.now());
-    if (this.#waiting.size === 1) this.#watch();
+    if (this.#waiting.size === 1) this.#armTimer();
   }
 
   /** Returns false if the connection was not in the queue. */
@@ -46,7 +46,7 @@ export class ConnectQueue {
   }
 
   /** Sets the single timer to the deadline of the oldest connection. */
-  #watch(): void {
+  #armTimer(): void {
     this.#cancelTimer?.();
     const { oldest } = this.#waiting;
     if (oldest === undefined) return;
@@ -60,6 +60,6 @@ export class ConnectQueue {
       this.#waiting.delete(oldest.item);
       this.#onExpired(oldest.item);
     }
-    this.#watch();
+    this.#armTimer();
   };
 }

@@ -4,16 +4,16 @@ import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.js';
 import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
 import type { TransportMessage } from '../../devices/api/device.js';
 import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.js';
-import type { CommandRules } from '../devices/command-window.js';
-import { withoutPairs } from '../kept-connect.js';
+import type { CommandWindowOptions } from '../devices/command-window.js';
+import { withoutUserProperties } from '../kept-connect.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
-import { isCleanText, isPublishTopic, propertiesToHeaders } from './mqtt-packets.js';
+import { isCleanString, isPublishTopic, propertiesToHeaders } from './mqtt-packets.js';
 import type { MqttReason } from './mqtt-reasons.js';
 
 /** The settings with which a gateway uses parts of the broker. */
 export interface GatewayPreset {
   readonly limits: TermLimits & Pick<ResolvedMqttOptions, 'packetBytesMax'>;
-  readonly commandRules: CommandRules;
+  readonly commandRules: CommandWindowOptions;
 }
 
 /**
@@ -42,7 +42,7 @@ export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset
  * Encodes the CONNACK for an admitted client. It is the broker's CONNACK, and also names the features that a gateway
  * does not support (MQTT 5, 3.2.2.3).
  */
-export function writeWelcome(
+export function writeSuccessConnack(
   connect: ConnectPacket,
   terms: ClientTerms,
   clientId: string,
@@ -75,24 +75,28 @@ export interface DeviceConnect extends ConnectPacket {
  * Returns the CONNECT, or the reason why a gateway refuses it (MQTT 3.1.1 and 5, section 3.1). A malformed packet gets
  * no response.
  */
-export function judgeConnect(packet: ConnectResult): DeviceConnect | MqttReason {
-  if (isOtherVersion(packet)) return 'version-unsupported';
+export function validateConnect(packet: ConnectResult): DeviceConnect | MqttReason {
+  if (isUnsupportedVersion(packet)) return 'version-unsupported';
   if (packet.kind === 'refused') return packet.fault === 'malformed' ? 'malformed' : 'protocol-error';
   const { level, user, password, will } = packet;
-  if (user !== undefined && !isCleanText(user)) return 'malformed';
-  const reason = findConnectFault(packet);
+  if (user !== undefined && !isCleanString(user)) return 'malformed';
+  const reason = findConnectError(packet);
   if (reason !== undefined) return reason;
   if (will !== undefined && !isPublishTopic(will.topic)) return level === 5 ? 'topic-invalid' : 'malformed';
-  const kept = withoutPairs({ ...packet, will: undefined, password: password && Uint8Array.from(password) });
-  return { ...kept, lastMessage: will && toWillMessage(will) };
+  const stripped = withoutUserProperties({
+    ...packet,
+    will: undefined,
+    password: password && Uint8Array.from(password),
+  });
+  return { ...stripped, lastMessage: will && toWillMessage(will) };
 }
 
 /** True for MQTT 3.1, the bridge protocol of mosquitto and unknown versions. Only the broker supports the first two. */
-function isOtherVersion(packet: ConnectResult): boolean {
+function isUnsupportedVersion(packet: ConnectResult): boolean {
   return packet.level === 3 || (packet.kind === 'connect' ? packet.isBridge === true : packet.fault === 'version');
 }
 
-function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {
+function findConnectError({ level, clientId, cleanStart, properties }: ConnectPacket): MqttReason | undefined {
   if (properties.authMethod !== undefined) return 'auth-method';
   // MQTT 3.1.1, 3.1.3.1: a client without an id cannot have a stored session.
   if (!isClientId(clientId) || (level === 4 && clientId === '' && !cleanStart)) return 'client-id-invalid';
@@ -103,7 +107,7 @@ function findConnectFault({ level, clientId, cleanStart, properties }: ConnectPa
 const clientIdLengthMax = 256;
 
 function isClientId(clientId: string): boolean {
-  return clientId.length <= clientIdLengthMax && isCleanText(clientId);
+  return clientId.length <= clientIdLengthMax && isCleanString(clientId);
 }
 
 function toWillMessage({ topic, payload, qos, retain, properties }: WillFields): TransportMessage {

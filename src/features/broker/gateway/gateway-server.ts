@@ -9,8 +9,8 @@ import {
   createGatewayPreset,
   type DeviceConnect,
   type GatewayPreset,
-  judgeConnect,
-  writeWelcome,
+  validateConnect,
+  writeSuccessConnack,
 } from './gateway-preset.js';
 import { MqttClient } from './mqtt-client.js';
 import type { MqttCounters } from './mqtt-counters.js';
@@ -75,11 +75,11 @@ export class GatewayServer implements NetworkComponent {
   #onConnect(bytes: Uint8Array, port: PacketPort): void {
     const { authenticate } = this.#options;
     const packet = readConnect(bytes, true);
-    const verdict = judgeConnect(packet);
+    const verdict = validateConnect(packet);
     if (verdict === 'malformed') port.onGarbage(verdict);
     else if (typeof verdict === 'string') this.#refuse(port, packet.level, verdict, '');
     else if (authenticate === undefined) this.#admitAnyone(port, verdict);
-    else void this.#ask(port, verdict, authenticate);
+    else void this.#authenticate(port, verdict, authenticate);
   }
 
   /**
@@ -96,7 +96,7 @@ export class GatewayServer implements NetworkComponent {
     }
   }
 
-  async #ask(port: PacketPort, connect: DeviceConnect, authenticate: Authenticate): Promise<void> {
+  async #authenticate(port: PacketPort, connect: DeviceConnect, authenticate: Authenticate): Promise<void> {
     const { logger } = this.#deps;
     const { level, clientId, user, password } = connect;
     const { remote, certificate } = port;
@@ -106,8 +106,8 @@ export class GatewayServer implements NetworkComponent {
     if (port.closed) return;
     let admission: Admission = { kind: 'refused', reason: 'unavailable' };
     try {
-      const answer: unknown = await authenticate({ clientId, user, password, remote, certificate });
-      if (isAdmission(answer)) admission = copyAdmission(answer);
+      const result: unknown = await authenticate({ clientId, user, password, remote, certificate });
+      if (isAdmission(result)) admission = copyAdmission(result);
       else logger.error('the authenticate hook returned neither an admission nor a refusal', { clientId, remote });
     } catch (error) {
       logger.error('the authenticate hook failed', { clientId, remote, error });
@@ -124,8 +124,8 @@ export class GatewayServer implements NetworkComponent {
     return (device) => {
       const fields = { clientId, remote, device };
       try {
-        const answer: unknown = allows(device);
-        if (typeof answer === 'boolean') return answer;
+        const result: unknown = allows(device);
+        if (typeof result === 'boolean') return result;
         // A promise is truthy, and would allow every device.
         this.#deps.logger.error('`allows` of the authenticate hook must return true or false at once', fields);
       } catch (error) {
@@ -140,7 +140,7 @@ export class GatewayServer implements NetworkComponent {
     if (port.closed) return;
     const { counters, log } = this.#server;
     const { level, user } = connect;
-    const clientId = connect.clientId === '' ? this.#drawClientId() : connect.clientId;
+    const clientId = connect.clientId === '' ? this.#generateClientId() : connect.clientId;
     // A client that has only the secret of a product must not block a device's client id.
     const holdsId = pass?.enrol === undefined;
     if (holdsId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
@@ -164,7 +164,7 @@ export class GatewayServer implements NetworkComponent {
     this.#clients.add(client);
     counters.clients = this.#clients.size;
     port.handOver({ silenceMs: terms.silenceMs, keepsLarge: level < 5 }, client);
-    port.send(writeWelcome(connect, terms, clientId, this.#preset));
+    port.send(writeSuccessConnack(connect, terms, clientId, this.#preset));
     // Deferred, because the next connection may also be admitted synchronously, and a long queue would overflow the
     // stack.
     void Promise.resolve().then(() => port.endHandshake());
@@ -199,26 +199,26 @@ export class GatewayServer implements NetworkComponent {
     refuseClient(this.#server, port, { clientId, code, reason, connack });
   }
 
-  #drawClientId(): string {
+  #generateClientId(): string {
     const { random } = this.#deps;
     for (;;) {
-      const drawn = `auto-${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
-      if (!this.#byId.has(drawn)) return drawn;
+      const clientId = `auto-${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
+      if (!this.#byId.has(clientId)) return clientId;
     }
   }
 }
 
 /** Copies the hook's result, because the hook may reuse the same object for the next client. */
-function copyAdmission(answer: Admission): Admission {
-  if (answer.kind === 'refused') return { kind: 'refused', reason: answer.reason };
-  return { kind: 'admitted', allows: (device) => answer.allows(device), pass: answer.pass };
+function copyAdmission(result: Admission): Admission {
+  if (result.kind === 'refused') return { kind: 'refused', reason: result.reason };
+  return { kind: 'admitted', allows: (device) => result.allows(device), pass: result.pass };
 }
 
 /** Validates the hook's result. A JavaScript hook can return anything, for example `undefined` for an unknown user. */
-function isAdmission(answer: unknown): answer is Admission {
-  if (typeof answer !== 'object' || answer === null || !('kind' in answer)) return false;
-  if (answer.kind === 'admitted') return 'allows' in answer && typeof answer.allows === 'function';
-  return answer.kind === 'refused' && 'reason' in answer && refusals.has(answer.reason);
+function isAdmission(result: unknown): result is Admission {
+  if (typeof result !== 'object' || result === null || !('kind' in result)) return false;
+  if (result.kind === 'admitted') return 'allows' in result && typeof result.allows === 'function';
+  return result.kind === 'refused' && 'reason' in result && refusals.has(result.reason);
 }
 
 const refusals: ReadonlySet<unknown> = new Set(['bad-credentials', 'not-authorized', 'unavailable']);

@@ -23,7 +23,7 @@ export interface ChannelOwner {
    */
   onLarge?(start: Uint8Array): FrameAction;
   /** Called if the bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
-  onGarbage(fault: 'malformed' | 'too-large'): void;
+  onGarbage(error: 'malformed' | 'too-large'): void;
   /** Called when all buffered bytes have been sent. */
   onDrain?(): void;
   /** Called when nothing has arrived for the time that was passed to `watch`. The owner MUST close the channel. */
@@ -49,7 +49,7 @@ export interface ChannelDeps {
 }
 
 /** Spacing of the shared timers with which connections check for silence. */
-const lookMs = 250;
+const silenceCheckGridMs = 250;
 /**
  * How long a backlog is still processed after its connection has ended. Meanwhile the channel counts towards the
  * listener's connection limit, which bounds the memory.
@@ -64,7 +64,7 @@ const backlogMs = 30_000;
  * is open, reading pauses for three reasons:
  * - The owner has returned `wait`, and has not called `proceed` yet.
  * - Too many bytes wait to be sent to this client.
- * - The node is behind with its writes to other clients (`#isResting`).
+ * - The node is behind with its writes to other clients (`#isReadDeferred`).
  *
  * Bytes that are received but not yet delivered are the backlog. If the peer closes the connection while there is a
  * backlog, the channel stays `open` until the backlog is processed, or dropped after `backlogMs`.
@@ -80,7 +80,7 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   /** The connection's entry in the limit for unauthenticated connections. Released by `handOver` or on close. */
-  #stranger: UnauthenticatedConnection | undefined;
+  #preAuthEntry: UnauthenticatedConnection | undefined;
   /**
    * Packets for the next write. The array is allocated for each write, because a long-lived one would be promoted to
    * V8's old generation together with its packets.
@@ -92,13 +92,13 @@ export class MqttChannel implements ConnectionHandlers {
   /** True from the owner's `wait` until its `proceed`. */
   #isOwnerWaiting = false;
   /** True while reading is deferred until the messages for other clients are written. */
-  #isResting = false;
+  #isReadDeferred = false;
   /** Cancels the `backlogMs` timer. Defined if and only if the connection has ended while there was a backlog. */
   #cancelDeadline: CancelTimer | undefined;
   /** A chunk that arrived while reading had to be deferred, and has not been passed to the framer. */
   #unread: Uint8Array | undefined;
   /** When the current run of packet processing began. The time slice is measured from it. */
-  #readingAt: MonotonicMs;
+  #readStartedAt: MonotonicMs;
   /** True while too many bytes wait to be sent. */
   #isFull = false;
   #isPaused = false;
@@ -107,22 +107,22 @@ export class MqttChannel implements ConnectionHandlers {
   #silenceMs = 0;
   #isExcused = false;
   /** When the silence timeout last restarted: on received bytes, or after a period in which silence did not count. */
-  #heardAt: MonotonicMs;
+  #lastSeenAt: MonotonicMs;
   #cancelWatch: CancelTimer | undefined;
   /** The client's MQTT version. The owner sets it. */
   version: MqttVersion = 4;
 
   /**
-   * `stranger` is the entry in the limit for unauthenticated connections. It is not part of `deps`, so that `handOver`
+   * `preAuthEntry` is the entry in the limit for unauthenticated connections. It is not part of `deps`, so that `handOver`
    * can free its memory too.
    */
-  constructor(deps: ChannelDeps, packetBytesMax: number, stranger?: UnauthenticatedConnection) {
+  constructor(deps: ChannelDeps, packetBytesMax: number, preAuthEntry?: UnauthenticatedConnection) {
     this.#deps = deps;
-    this.#stranger = stranger;
+    this.#preAuthEntry = preAuthEntry;
     this.#framer = new PacketFramer(packetBytesMax);
     this.#timeSlice = findWriteTimeSlice(deps.clock);
-    this.#heardAt = deps.clock.now();
-    this.#readingAt = this.#heardAt;
+    this.#lastSeenAt = deps.clock.now();
+    this.#readStartedAt = this.#lastSeenAt;
   }
 
   /** True when nothing can be sent any more. */
@@ -132,7 +132,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   /** True if received bytes wait for the owner, or for the writes to other clients. */
   get hasBacklog(): boolean {
-    return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.bufferedBytes > 0));
+    return !this.closed && (this.#isReadDeferred || (this.#isOwnerWaiting && this.#framer.bufferedBytes > 0));
   }
 
   get wasClosedByPeer(): boolean {
@@ -162,14 +162,14 @@ export class MqttChannel implements ConnectionHandlers {
 
   /** Passes the channel to another owner, with a new size limit for packets. Called when the client is admitted. */
   handOver(owner: ChannelOwner, packetBytesMax: number): void {
-    this.#stranger?.leave();
-    this.#stranger = undefined;
+    this.#preAuthEntry?.leave();
+    this.#preAuthEntry = undefined;
     // An admitted client must not wait behind many clients that are still connecting.
     this.#deps.connection.reserveReadTime?.();
     this.#owner = owner;
     this.#framer.bytesMax = packetBytesMax;
-    const isInformed = this.version === 5 || owner.onLarge === undefined;
-    this.#framer.onLarge = isInformed ? undefined : (start) => owner.onLarge?.(start) ?? 'stop';
+    const isLargeAnError = this.version === 5 || owner.onLarge === undefined;
+    this.#framer.onLarge = isLargeAnError ? undefined : (start) => owner.onLarge?.(start) ?? 'stop';
   }
 
   /** Calls `onSilence` when nothing has arrived for `silenceMs`. 0 disables the timeout. */
@@ -177,14 +177,14 @@ export class MqttChannel implements ConnectionHandlers {
     this.#silenceMs = silenceMs;
     this.#cancelWatch?.();
     this.#cancelWatch = undefined;
-    this.#heardAt = this.#deps.clock.now();
+    this.#lastSeenAt = this.#deps.clock.now();
     if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
   }
 
   /** Suspends or resumes the silence timeout, and restarts it. See `PacketConnection.excuseSilence`. */
   excuseSilence(isExcused: boolean): void {
     this.#isExcused = isExcused;
-    this.#heardAt = this.#deps.clock.now();
+    this.#lastSeenAt = this.#deps.clock.now();
   }
 
   /** Continues after `onFrame` has returned `wait`. */
@@ -192,10 +192,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed || !this.#isOwnerWaiting) return;
     const { hasBacklog } = this;
     this.#isOwnerWaiting = false;
-    if (hasBacklog && this.#timeSlice.isBehind) return this.#beginRest();
-    this.#readingAt = this.#deps.clock.now();
+    if (hasBacklog && this.#timeSlice.isBehind) return this.#deferRead();
+    this.#readStartedAt = this.#deps.clock.now();
     this.#settle(this.#framer.proceed(this.#take));
-    if (hasBacklog) this.#timeSlice.countBacklog(this.#deps.clock.now() - this.#readingAt);
+    if (hasBacklog) this.#timeSlice.countBacklog(this.#deps.clock.now() - this.#readStartedAt);
   }
 
   /** Sends a packet, or its next part. The caller MUST NOT change the bytes later. */
@@ -216,7 +216,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#write();
     this.#beginEnd();
     this.#deps.connection.end();
-    this.#pauseIfDue();
+    this.#updatePause();
   }
 
   /** Closes the connection immediately. */
@@ -224,7 +224,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#state === 'closed') return;
     this.#beginEnd();
     this.#deps.connection.destroy();
-    this.#pauseIfDue();
+    this.#updatePause();
   }
 
   /** Drops the unprocessed packets, except that a DISCONNECT among them is still delivered. */
@@ -252,21 +252,21 @@ export class MqttChannel implements ConnectionHandlers {
       return 'more';
     };
     this.#framer.onLarge = drop;
-    this.#cutBacklog(drop);
+    this.#parseBacklog(drop);
     this.#framer.clear();
     return disconnect;
   }
 
-  #cutBacklog(take: (packet: Uint8Array) => FrameAction): FrameOutcome {
+  #parseBacklog(take: (packet: Uint8Array) => FrameAction): FrameOutcome {
     const bytes = this.#unread;
     this.#unread = undefined;
     return bytes === undefined ? this.#framer.proceed(take) : this.#framer.push(bytes, take);
   }
 
   onBytes(bytes: Uint8Array): void {
-    this.#stranger?.addReceivedBytes(bytes.length);
+    this.#preAuthEntry?.addReceivedBytes(bytes.length);
     if (this.closed) return;
-    this.#heardAt = this.#deps.clock.now();
+    this.#lastSeenAt = this.#deps.clock.now();
     if (!this.#hasFirstByte && bytes.length > 0) {
       this.#hasFirstByte = true;
       if (this.#owner?.isGreeting?.(bytes[0] ?? 0) === false) {
@@ -274,30 +274,30 @@ export class MqttChannel implements ConnectionHandlers {
         return;
       }
     }
-    this.#readingAt = this.#heardAt;
+    this.#readStartedAt = this.#lastSeenAt;
     if (!this.#timeSlice.isBehind) return this.#settle(this.#framer.push(bytes, this.#take));
     this.#unread = new Uint8Array(bytes);
-    this.#beginRest();
-    this.#pauseIfDue();
+    this.#deferRead();
+    this.#updatePause();
   }
 
-  #beginRest(): void {
-    this.#isResting = true;
-    this.#timeSlice.readLater(() => this.#endRest());
+  #deferRead(): void {
+    this.#isReadDeferred = true;
+    this.#timeSlice.readLater(() => this.#resumeDeferredRead());
   }
 
-  #endRest(): void {
-    this.#isResting = false;
-    this.#heardAt = this.#deps.clock.now();
-    this.#readingAt = this.#heardAt;
-    if (!this.closed) this.#settle(this.#cutBacklog(this.#take));
+  #resumeDeferredRead(): void {
+    this.#isReadDeferred = false;
+    this.#lastSeenAt = this.#deps.clock.now();
+    this.#readStartedAt = this.#lastSeenAt;
+    if (!this.closed) this.#settle(this.#parseBacklog(this.#take));
   }
 
   #onFrame(bytes: Uint8Array): FrameAction {
-    const answer = this.#owner?.onFrame(bytes) ?? 'stop';
+    const result = this.#owner?.onFrame(bytes) ?? 'stop';
     if (this.closed) return 'stop';
-    if (answer !== 'more' || !this.#timeSlice.mustWait(this.#readingAt)) return answer;
-    this.#beginRest();
+    if (result !== 'more' || !this.#timeSlice.mustWait(this.#readStartedAt)) return result;
+    this.#deferRead();
     return 'wait';
   }
 
@@ -305,11 +305,11 @@ export class MqttChannel implements ConnectionHandlers {
   #settle(outcome: FrameOutcome): void {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
-    this.#isOwnerWaiting = outcome === 'waiting' && !this.#isResting;
+    this.#isOwnerWaiting = outcome === 'waiting' && !this.#isReadDeferred;
     // No drain event follows for bytes that the OS accepts immediately, so only bytes that remain buffered may pause
     // reading.
     this.#isFull = this.holdsMoreThan(this.#deps.bufferedBytesMax);
-    this.#pauseIfDue();
+    this.#updatePause();
     if (this.#cancelDeadline !== undefined && !this.hasBacklog) this.#close();
   }
 
@@ -317,8 +317,8 @@ export class MqttChannel implements ConnectionHandlers {
    * Pauses or resumes reading. A closed channel keeps reading, because a connection reports its end only after its
    * unread bytes.
    */
-  #pauseIfDue(): void {
-    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isResting);
+  #updatePause(): void {
+    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isReadDeferred);
     if (isDue === this.#isPaused) return;
     this.#isPaused = isDue;
     if (isDue) this.#deps.connection.pause();
@@ -329,20 +329,20 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed) return;
     if (this.#isFull) {
       this.#isFull = false;
-      this.#heardAt = this.#deps.clock.now();
-      this.#pauseIfDue();
+      this.#lastSeenAt = this.#deps.clock.now();
+      this.#updatePause();
     }
     this.#owner?.onDrain?.();
   }
 
   #write(): void {
     this.#flushDue = false;
-    const pieces = this.#waiting;
-    if (pieces === undefined || this.closed) return;
+    const chunks = this.#waiting;
+    if (chunks === undefined || this.closed) return;
     const length = this.#waitingBytes;
     this.#waiting = undefined;
     this.#waitingBytes = 0;
-    writeJoined(this.#deps.connection, pieces, length);
+    writeJoined(this.#deps.connection, chunks, length);
   }
 
   onClosed(): void {
@@ -358,27 +358,28 @@ export class MqttChannel implements ConnectionHandlers {
     this.#state = 'closed';
     this.#cancelDeadline?.();
     this.#waiting = undefined;
-    this.#stranger?.leave();
+    this.#preAuthEntry?.leave();
     this.#cancelWatch?.();
     this.#owner?.onClosed();
     this.#deps.onGone(this);
   }
 
   #arm(): void {
-    const at = after(this.#heardAt, this.#silenceMs);
+    const at = after(this.#lastSeenAt, this.#silenceMs);
     const { clock } = this.#deps;
     // Nearly every client sends something in time. So connections share a timer that fires shortly before the deadline,
     // and only a silent one needs its own.
     this.#cancelWatch =
-      atGridBefore(clock, lookMs, at, () => this.#arm()) ?? whenOverdue(clock, at, () => this.#judgeSilence());
+      atGridBefore(clock, silenceCheckGridMs, at, () => this.#arm()) ??
+      whenOverdue(clock, at, () => this.#checkSilence());
   }
 
-  #judgeSilence(): void {
+  #checkSilence(): void {
     if (this.closed) return;
     // Silence does not count while the channel itself defers reading. A client that does not read its messages does
     // count as silent.
-    if (this.#isOwnerWaiting || this.#isExcused || this.#isResting) this.#heardAt = this.#deps.clock.now();
-    if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
+    if (this.#isOwnerWaiting || this.#isExcused || this.#isReadDeferred) this.#lastSeenAt = this.#deps.clock.now();
+    if (this.#deps.clock.now() - this.#lastSeenAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();
   }
 }

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../base/errors.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 import { headersBytesMax } from '../../../base/limits.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   CloseReason,
   DeviceClient,
   DeviceClientHandlers,
@@ -17,7 +17,7 @@ import { whenOverdue } from '../../../base/time/when-overdue.js';
 import { levelsCover } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
 import type { ClientTerms } from '../client-terms.js';
-import { type CommandRules, CommandWindow } from '../devices/command-window.js';
+import { type CommandWindowOptions, CommandWindow } from '../devices/command-window.js';
 import type { PortHandlers } from './packet-port.js';
 import type { MqttCounters } from './mqtt-counters.js';
 import { MqttIncoming } from './mqtt-incoming.js';
@@ -39,7 +39,7 @@ export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' |
   readonly counters: MqttCounters;
   readonly log: LimitedLog;
   readonly terms: ClientTerms;
-  readonly commandRules: CommandRules;
+  readonly commandRules: CommandWindowOptions;
   readonly will: TransportMessage | undefined;
   /** Called once when the connection has ended, before the handlers. */
   readonly onEnded: (client: MqttClient) => void;
@@ -67,7 +67,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
   readonly #sentAt = new SmallMap<number, MonotonicMs>();
   readonly #filters = new SmallMap<string, { readonly levels: readonly string[]; readonly qos: 0 | 1 }>();
   /** Cancels the acknowledgement timer. Undefined while no timer is set. */
-  #cancelWatch: CancelTimer | undefined;
+  #cancelAckTimer: CancelTimer | undefined;
   #handlers: DeviceClientHandlers | undefined;
   #hasEnded = false;
   /** True once an ignored part of a message has been logged. */
@@ -108,8 +108,8 @@ export class MqttClient implements DeviceClient, PortHandlers {
   send(message: TransportMessage): Promise<void> {
     const isPushed = message.isAnswer === true && message.isPushed === true;
     const qos = this.#findQos(message.topic) ?? (isPushed ? 0 : undefined);
-    const fault = this.#findSendFault(message, qos);
-    if (fault !== undefined) return Promise.reject(fault);
+    const error = this.#findSendError(message, qos);
+    if (error !== undefined) return Promise.reject(error);
     this.#deps.counters.messagesOut += 1;
     if (message.qos > 0 && qos === 1) return this.#window.send(message, (id) => this.#sendCommand(message, id));
     this.#publish(message, 0);
@@ -177,19 +177,19 @@ export class MqttClient implements DeviceClient, PortHandlers {
   #sendCommand(message: TransportMessage, packetId: number): true {
     this.#sentAt.set(packetId, this.#deps.clock.now());
     this.#publish(message, packetId);
-    if (this.#cancelWatch === undefined) this.#watch();
+    if (this.#cancelAckTimer === undefined) this.#armAckTimer();
     return true;
   }
 
   /** Sets the single acknowledgement timer to the deadline of the oldest command. */
-  #watch(): void {
+  #armAckTimer(): void {
     const { clock, options, counters } = this.#deps;
     const [sentAt] = this.#sentAt.values();
-    this.#cancelWatch = undefined;
+    this.#cancelAckTimer = undefined;
     if (sentAt === undefined) return;
-    this.#cancelWatch = whenOverdue(clock, after(sentAt, options.ackTimeoutMs), () => {
+    this.#cancelAckTimer = whenOverdue(clock, after(sentAt, options.ackTimeoutMs), () => {
       const [oldest] = this.#sentAt.values();
-      if (oldest !== sentAt) return this.#watch();
+      if (oldest !== sentAt) return this.#armAckTimer();
       counters.ackTimeouts += 1;
       this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
       this.#disconnect('keep-alive', 'silent');
@@ -210,8 +210,8 @@ export class MqttClient implements DeviceClient, PortHandlers {
     const { terms, connection, options } = this.#deps;
     if (properties.subscriptionIds !== undefined) return this.#violate('identifier-unsupported');
     if (filters.length > options.filtersMax) return this.#violate('quota');
-    const granted = filters.map(({ filter, qos: asked }) => {
-      const qos = asked === 0 ? 0 : 1;
+    const granted = filters.map(({ filter, qos: requested }) => {
+      const qos = requested === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);
       if (refusal === undefined) return qos;
       // The gateway itself reports unauthorized filters.
@@ -250,7 +250,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#deps.connection.end();
   }
 
-  #findSendFault(message: TransportMessage, qos: 0 | 1 | undefined): ClusterError | undefined {
+  #findSendError(message: TransportMessage, qos: 0 | 1 | undefined): ClusterError | undefined {
     const { connection, terms, counters } = this.#deps;
     if (this.#hasEnded || connection.closed) {
       return new ClusterError('unavailable', `client ${this.clientId} is not connected`);
@@ -300,17 +300,17 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#warn('a part of an MQTT message was ignored', { topic: topic.slice(0, 200), part });
   }
 
-  #warn(text: string, fields: Readonly<Record<string, string>>): void {
+  #warn(message: string, fields: Readonly<Record<string, string>>): void {
     const { log, options } = this.#deps;
     const sizeMax =
       fields['reason'] === 'too-large'
         ? { packetBytesMax: options.packetBytesMax, todo: 'send less, or raise packetMax' }
         : {};
-    log.warn(text, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
+    log.warn(message, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
   }
 
   /** Closes the connection from this side. */
-  #disconnect(reason: MqttReason, end: ClientEnd): void {
+  #disconnect(reason: MqttReason, end: DisconnectReason): void {
     if (this.#hasEnded) return;
     const { connection, terms } = this.#deps;
     if (terms.level === 5) connection.send(writeReason('disconnect', reasonCodes[reason]));
@@ -320,11 +320,11 @@ export class MqttClient implements DeviceClient, PortHandlers {
     else connection.end();
   }
 
-  #end(end: ClientEnd): void {
+  #end(end: DisconnectReason): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#deps.onEnded(this);
-    this.#cancelWatch?.();
+    this.#cancelAckTimer?.();
     this.#window.end();
     if (end !== 'left') this.#deliverWill();
     this.#handlers?.onClosed(end);

@@ -1,7 +1,7 @@
 import type { MessageOutcome, TransportMessage } from '../../devices/api/device.js';
 import type { PacketConnection } from '../../../io/mqtt/packet-owner.js';
 import type { MqttCounters } from './mqtt-counters.js';
-import { bytesToPayload, judgeTopic, propertiesToHeaders } from './mqtt-packets.js';
+import { bytesToPayload, classifyTopic, propertiesToHeaders } from './mqtt-packets.js';
 import { type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAction } from '../../../io/mqtt/machine/packet-framer.js';
 import { PacketIdSet } from './packet-id-set.js';
@@ -42,7 +42,7 @@ export class MqttIncoming {
    * Messages that wait for their acknowledgement. Acknowledgements are sent in message order (4.6), so a duplicate is
    * not acknowledged before its original.
    */
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: PendingAck[] = [];
 
   constructor(deps: IncomingDeps) {
     this.#deps = deps;
@@ -50,20 +50,20 @@ export class MqttIncoming {
 
   onPublish(packet: PublishPacket): FrameAction {
     const { topic, qos, packetId } = packet;
-    const verdict = judgeTopic(topic);
+    const verdict = classifyTopic(topic);
     const violation = verdict === 'violation' ? 'topic-invalid' : this.#findViolation(packet);
     if (violation !== undefined) {
       this.#deps.violate(violation);
       return 'stop';
     }
     if (qos === 2) {
-      if (this.#unreleased.has(packetId)) return this.#answer(packetId, qos, 'taken');
+      if (this.#unreleased.has(packetId)) return this.#acknowledgeInOrder(packetId, qos, 'taken');
       this.#unreleased.add(packetId);
     }
     this.#deps.counters.messagesIn += 1;
     if (verdict === 'valid') return this.#deliver(packet);
     this.#deps.onRefused(topic, 'topic-invalid');
-    return this.#answer(packetId, qos, 'topic-invalid');
+    return this.#acknowledgeInOrder(packetId, qos, 'topic-invalid');
   }
 
   /** Handles a PUBREL: the client has received the PUBREC and will not resend the message. */
@@ -85,7 +85,7 @@ export class MqttIncoming {
     this.#deps.counters.messagesIn += 1;
     this.#deps.onRefused(topic, 'too-large');
     if (qos === 2) this.#unreleased.add(packetId);
-    return this.#answer(packetId, qos, 'payload-invalid');
+    return this.#acknowledgeInOrder(packetId, qos, 'payload-invalid');
   }
 
   #deliver(packet: PublishPacket): FrameAction {
@@ -99,18 +99,18 @@ export class MqttIncoming {
     counters.headersDropped += dropped;
     if (dropped > 0) onIgnored(topic, 'user properties above the limits of an event');
     const outcome = deliver({ topic, payload: bytesToPayload(packet.payload), qos, headers });
-    if (typeof outcome === 'string') return this.#answer(packetId, qos, outcome);
+    if (typeof outcome === 'string') return this.#acknowledgeInOrder(packetId, qos, outcome);
     const waiting = { packetId, qos, outcome: undefined };
     void this.#settle(waiting, outcome);
     return this.#wait(waiting);
   }
 
-  #answer(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAction {
+  #acknowledgeInOrder(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAction {
     const isNext = qos === 0 || this.#waiting.length === 0;
     return isNext ? this.#acknowledge(packetId, qos, outcome) : this.#wait({ packetId, qos, outcome });
   }
 
-  #wait(waiting: Waiting): FrameAction {
+  #wait(waiting: PendingAck): FrameAction {
     const { version, inFlightMax } = this.#deps;
     this.#waiting.push(waiting);
     // MQTT 3.1.1 has no Receive Maximum, so reading pauses instead.
@@ -128,7 +128,7 @@ export class MqttIncoming {
     return open >= inFlightMax ? 'receive-maximum' : undefined;
   }
 
-  async #settle(waiting: Waiting, outcome: Promise<MessageOutcome>): Promise<void> {
+  async #settle(waiting: PendingAck, outcome: Promise<MessageOutcome>): Promise<void> {
     let settled: MessageOutcome = 'retry';
     try {
       settled = await outcome;
@@ -159,7 +159,7 @@ export class MqttIncoming {
   }
 }
 
-interface Waiting {
+interface PendingAck {
   readonly packetId: number;
   readonly qos: 0 | 1 | 2;
   /** The result of `deliver`, or `undefined` while it is pending. */

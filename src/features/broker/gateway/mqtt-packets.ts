@@ -14,7 +14,7 @@ export function bytesToPayload(bytes: Uint8Array): Buffer {
  * Whether a string from a packet has no control characters (MQTT 5, 1.5.4) and no U+FFFD. A lenient decoder substitutes
  * U+FFFD for invalid UTF-8, and real strings do not contain it.
  */
-export function isCleanText(text: string): boolean {
+export function isCleanString(text: string): boolean {
   return !/[\u0000-\u001f\u007f\ufffd]/.test(text);
 }
 
@@ -23,7 +23,7 @@ export function isCleanText(text: string): boolean {
  * - `violation`: MQTT forbids the topic (3.1.1 and 5, 3.3.2.1 and 4.7), so the connection must end.
  * - `refused`: MQTT allows it, but it has control characters or exceeds our topic limits.
  */
-export function judgeTopic(topic: string): 'valid' | 'refused' | 'violation' {
+export function classifyTopic(topic: string): 'valid' | 'refused' | 'violation' {
   if (topic === '') return 'violation';
   let levels = 1;
   let isRefused = topic.length > topicLengthMax;
@@ -42,12 +42,12 @@ const slash = 0x2f;
 
 /** Whether a message on a topic can be accepted. */
 export function isPublishTopic(topic: string): boolean {
-  return judgeTopic(topic) === 'valid';
+  return classifyTopic(topic) === 'valid';
 }
 
 /** Whether a topic filter is well formed (MQTT 5, 4.7.1) and within the limits of our topics. */
 export function isTopicFilter(filter: string): boolean {
-  return isBounded(filter) && isCleanText(filter) && isWellFormedFilter(filter);
+  return isBounded(filter) && isCleanString(filter) && isWellFormedFilter(filter);
 }
 
 /**
@@ -60,18 +60,18 @@ export function propertiesToHeaders(properties: readonly UserProperty[] | undefi
   readonly dropped: number;
 } {
   if (properties === undefined) return noProperties;
-  const kept: [string, string][] = [];
+  const entries: [string, string][] = [];
   let bytes = 0;
   let dropped = 0;
   for (const [name, value] of new Map(properties)) {
     const size = 3 * (name.length + value.length);
-    const fits = kept.length < headersMax - 1 && bytes + size <= headersBytesMax - reservedBytes;
-    if (name !== '' && fits && isCleanText(name) && isCleanText(value)) {
-      kept.push([name, value]);
+    const fits = entries.length < headersMax - 1 && bytes + size <= headersBytesMax - reservedBytes;
+    if (name !== '' && fits && isCleanString(name) && isCleanString(value)) {
+      entries.push([name, value]);
       bytes += size;
     } else dropped += 1;
   }
-  return { headers: Object.fromEntries(kept), dropped };
+  return { headers: Object.fromEntries(entries), dropped };
 }
 
 const noProperties = { headers: Object.freeze({}), dropped: 0 };

@@ -43,13 +43,13 @@ export function refuseClient(
   connection: PacketConnection,
   { clientId, code, reason, connack }: Refusal,
 ): void {
-  const facts = { clientId, remote: connection.remote, reason };
+  const fields = { clientId, remote: connection.remote, reason };
   if (code === codes.unavailable || code === codes.busy) {
     counters.postponed += 1;
-    log.warn('an MQTT client cannot be admitted now; it must connect again', facts);
+    log.warn('an MQTT client cannot be admitted now; it must connect again', fields);
   } else {
     counters.refused += 1;
-    log.warn('an MQTT client was refused', facts);
+    log.warn('an MQTT client was refused', fields);
     if (connack !== undefined) connection.send(connack);
   }
   connection.end();

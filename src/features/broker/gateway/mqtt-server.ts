@@ -35,9 +35,9 @@ export class MqttServer {
   readonly #channels = new Set<MqttChannel>();
   readonly #queue: ConnectQueue;
   /** Limits the number and memory of the connections that are not admitted yet. */
-  readonly #strangers: UnauthenticatedLimit;
-  /** The entries in `#strangers` of the connections that have no channel yet. */
-  readonly #places = new WeakMap<Connection, UnauthenticatedConnection>();
+  readonly #preAuthLimit: UnauthenticatedLimit;
+  /** The entries in `#preAuthLimit` of the connections that have no channel yet. */
+  readonly #preAuthEntries = new WeakMap<Connection, UnauthenticatedConnection>();
   /** Number of connections in their CONNECT phase. Further ones wait in `#queue`. */
   #connecting = 0;
   #server: ConnectionServer | undefined;
@@ -56,7 +56,7 @@ export class MqttServer {
     });
     const { connectingMax, connectBytesMax } = this.#options;
     const limits = { connectionsMax: connectingMax * (1 + queueFactor), extraBytesMax: 2 * connectBytesMax };
-    this.#strangers = new UnauthenticatedLimit(deps, { port: 'mqtt', ...limits });
+    this.#preAuthLimit = new UnauthenticatedLimit(deps, { port: 'mqtt', ...limits });
   }
 
   get local(): Address {
@@ -104,12 +104,12 @@ export class MqttServer {
     const { clientsMax, connectingMax } = this.#options;
     const { remote, countBytes } = connection;
     const isFull = this.#channels.size + this.#queue.size >= clientsMax;
-    const hasCapacity = this.#stopping === undefined && (!isFull || this.#strangers.makeSpace(remote));
+    const hasCapacity = this.#stopping === undefined && (!isFull || this.#preAuthLimit.makeSpace(remote));
     // A connection may skip the queue if another address fills it.
-    const mayPass = this.#connecting >= connectingMax && this.#strangers.isOutnumbered(remote);
+    const maySkipQueue = this.#connecting >= connectingMax && this.#preAuthLimit.isOutnumbered(remote);
     const drop = (): void => this.#drop(connection);
-    const stranger = hasCapacity ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
-    if (stranger === undefined) {
+    const preAuthEntry = hasCapacity ? this.#preAuthLimit.enter({ remote, drop, countBytes }) : undefined;
+    if (preAuthEntry === undefined) {
       this.counters.overLimit += 1;
       const limits = { clientsMax, connectingMax };
       if (this.#stopping === undefined) {
@@ -118,8 +118,8 @@ export class MqttServer {
       this.#discard(connection);
       return;
     }
-    this.#places.set(connection, stranger);
-    if (this.#connecting < connectingMax || mayPass) this.#begin(connection);
+    this.#preAuthEntries.set(connection, preAuthEntry);
+    if (this.#connecting < connectingMax || maySkipQueue) this.#begin(connection);
     else this.#queue.add(connection);
   }
 
@@ -131,7 +131,7 @@ export class MqttServer {
 
   /** Closes a connection that has no handlers yet. */
   #discard(connection: Connection): void {
-    this.#places.get(connection)?.leave();
+    this.#preAuthEntries.get(connection)?.leave();
     connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
     connection.destroy();
   }
@@ -139,10 +139,10 @@ export class MqttServer {
   #begin(connection: Connection): void {
     const { clock } = this.#deps;
     const { connectBytesMax, bufferedBytesMax } = this.#options;
-    const stranger = must(this.#places.get(connection), 'a place for each new connection');
-    this.#places.delete(connection);
+    const preAuthEntry = must(this.#preAuthEntries.get(connection), 'a place for each new connection');
+    this.#preAuthEntries.delete(connection);
     const parts = { connection, clock, bufferedBytesMax, onGone: this.#onGone };
-    const channel = new MqttChannel(parts, connectBytesMax, stranger);
+    const channel = new MqttChannel(parts, connectBytesMax, preAuthEntry);
     this.#channels.add(channel);
     this.#connecting += 1;
     this.counters.accepted += 1;

@@ -149,16 +149,16 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return this.#handlers?.onLarge?.(start) ?? 'stop';
   }
 
-  onGarbage(fault: 'malformed' | 'too-large'): void {
+  onGarbage(error: 'malformed' | 'too-large'): void {
     const { counters, channel, log, remote } = this.#deps;
-    if (fault === 'malformed') counters.malformed += 1;
+    if (error === 'malformed') counters.malformed += 1;
     else counters.tooLarge += 1;
     if (this.#handlers !== undefined) {
-      this.#handlers.onFault(fault);
+      this.#handlers.onFault(error);
       return;
     }
     const reason =
-      fault === 'malformed' ? 'its bytes are not MQTT; check protocol and TLS' : 'its CONNECT is too large';
+      error === 'malformed' ? 'its bytes are not MQTT; check protocol and TLS' : 'its CONNECT is too large';
     log.warn('an MQTT connection was closed', { remote, reason });
     channel.destroy();
   }

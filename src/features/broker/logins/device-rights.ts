@@ -9,7 +9,7 @@ import { productsOf } from '../../devices/api/node-products.js';
 import { listBrokerTopics } from '../../devices/api/protocol-topics.js';
 import type { BrokerRights } from '../access.js';
 import type { Login } from '../access/admitted.js';
-import { matchesPieces } from '../access/owned-names.js';
+import { matchesWildcardParts } from '../access/owned-names.js';
 import type { LoginDeps } from './login-deps.js';
 
 /** The topic permissions and the pass that the login of a device adds to its admission. */
@@ -23,13 +23,13 @@ const loggedMax = 10_000;
  * Maximum length of a topic or client id in a log line. A line of a device's log has 200 characters, and the remedy
  * must fit.
  */
-const shownMax = 70;
+const loggedLengthMax = 70;
 
 /**
  * Computes the permissions of devices that have logged in with a secret from the directory. Refusals are written to the
  * device's log.
  */
-export class DeviceRights {
+export class DevicePermissions {
   readonly #node: HostNode;
   /** Maps protocol topics to their devices. Undefined if the broker uses only the JSON protocol. */
   readonly #owners: TopicOwners | undefined;
@@ -68,7 +68,7 @@ export class DeviceRights {
     const root = hasOwnTopics(device) ? `${own}/` : undefined;
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
     // Caches the last allowed topic, because most devices reuse one topic.
-    let allowed: string | undefined;
+    let lastAllowedTopic: string | undefined;
     const findChild =
       owners?.mayBeParent(own) === true
         ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(own, topic))
@@ -76,9 +76,9 @@ export class DeviceRights {
     return {
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
-        if (topic === allowed || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
+        if (topic === lastAllowedTopic || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
         if (owners?.mayPublish(own, topic) === true) {
-          allowed = topic;
+          lastAllowedTopic = topic;
           return true;
         }
         // The gateway checks the topics of children itself, and logs its refusals.
@@ -97,15 +97,16 @@ export class DeviceRights {
   /** Wraps `login`, so that a device is refused if its product does not allow its client id. */
   withClientIds(login: Login): Login {
     return async (attempt) => {
-      const answer = await login(attempt);
-      if (answer.kind !== 'admitted') return answer;
-      const device = answer.user ?? attempt.user ?? '';
+      const admission = await login(attempt);
+      if (admission.kind !== 'admitted') return admission;
+      const device = admission.user ?? attempt.user ?? '';
       const { product, id } = nameToRef(device);
       const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
       // The id is substituted after the split, so that a `*` in it is not a wildcard.
-      const toPieces = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
-      if (patterns?.some((pattern) => matchesPieces(toPieces(pattern), attempt.clientId)) !== false) return answer;
-      const clientId = attempt.clientId.slice(0, shownMax);
+      const toLiterals = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
+      if (patterns?.some((pattern) => matchesWildcardParts(toLiterals(pattern), attempt.clientId)) !== false)
+        return admission;
+      const clientId = attempt.clientId.slice(0, loggedLengthMax);
       this.#log(device, 'id', `its client id ${clientId} is not allowed; change it, or clientIds of its product`);
       return { kind: 'refused', reason: 'not-authorized' };
     };
@@ -120,15 +121,15 @@ export class DeviceRights {
       owners?.claims(topic) === true
         ? 'it is for another device, and a parent needs viaProduct in the profile'
         : `use a topic below its product/id${other}`;
-    this.#log(device, use, `it may not ${use} ${topic.slice(0, shownMax)}; ${remedy}`);
+    this.#log(device, use, `it may not ${use} ${topic.slice(0, loggedLengthMax)}; ${remedy}`);
     return false;
   }
 
-  #log(device: string, kind: string, text: string): void {
+  #log(device: string, kind: string, message: string): void {
     const { clock, logger } = this.#node.parts;
     if (!this.#logLimit.take(`${kind} ${device}`, clock.now())) return;
     loadDevices(this.#node).then(
-      ({ host }) => host.log(nameToRef(device), 'refused', text),
+      ({ host }) => host.log(nameToRef(device), 'refused', message),
       (error: unknown) => logger.debug('a refusal did not reach the log of its device', { device, error }),
     );
   }

@@ -1,7 +1,7 @@
 import { Principal, type PrincipalInfo } from '../../../cluster/access/principal.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
-import { type Admitted, keepPass } from '../access/admitted.js';
+import { type Admitted, attachPass } from '../access/admitted.js';
 
 /** The request and response topics of a client that may only request a secret. */
 export interface EnrolTopics {
@@ -19,18 +19,18 @@ export function enrolTopicsOf(user: string): EnrolTopics {
  * id or the stored messages of another client.
  */
 export function admitEnrolling(
-  facts: Omit<PrincipalInfo, 'grants'>,
+  info: Omit<PrincipalInfo, 'grants'>,
   { ask, answer }: EnrolTopics,
   pass: LoginPass,
 ): Admitted {
   const base = answer.slice(0, answer.lastIndexOf('/') + 1);
   const principal = new Principal({
-    ...facts,
+    ...info,
     grants: {
       'mqtt-publish': (topic) => topic === ask,
       'mqtt-subscribe': ({ filter, group }) => group === undefined && [answer, `${base}+`, `${base}#`].includes(filter),
       'mqtt-read': (topic) => topic === answer,
     },
   });
-  return { kind: 'admitted', principal: keepPass(principal, pass), user: facts.name, untilMs: pass.untilMs ?? 0 };
+  return { kind: 'admitted', principal: attachPass(principal, pass), user: info.name, untilMs: pass.untilMs ?? 0 };
 }

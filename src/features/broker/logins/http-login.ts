@@ -1,5 +1,5 @@
-import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToRights } from '../access/topic-rules.js';
+import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
+import { aclToPermissions } from '../access/topic-rules.js';
 import { findAddress } from '../../../base/address.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import { ClusterError, readField } from '../../../base/errors.js';
@@ -25,29 +25,29 @@ export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promis
       peerhost,
     });
     const signal = AbortSignal.timeout(timeoutMs);
-    const answer = readAnswer(
+    const response = parseResponse(
       await client.request({ ...urlToRequest(url, headers, tls()), method: 'POST', body, signal }),
     );
-    const [result, acl, expiry] = ['result', 'acl', 'expire_at'].map((name) => readField(answer, name) ?? undefined);
+    const [result, acl, expiry] = ['result', 'acl', 'expire_at'].map((name) => readField(response, name) ?? undefined);
     if (result === 'ignore') return nextLogin;
     if (result === 'deny') return badCredentials;
-    if (result !== 'allow') throw fault('no result: allow, deny or ignore');
+    if (result !== 'allow') throw invalidResponseError('no result: allow, deny or ignore');
     const admission = { kind: 'admitted', ...(typeof expiry === 'number' ? { untilMs: expiry * 1000 } : {}) } as const;
-    if (readField(answer, 'is_superuser') === true) return { ...admission, ...allRights };
-    return acl === undefined ? admission : { ...admission, ...aclToRights(acl, { clientId, user }) };
+    if (readField(response, 'is_superuser') === true) return { ...admission, ...allPermissions };
+    return acl === undefined ? admission : { ...admission, ...aclToPermissions(acl, { clientId, user }) };
   };
 }
 
 /** Resends are enabled, because a login request is safe to repeat. */
 const client = new HttpClient({ answerBytesMax: 262_144, resends: true });
 
-function readAnswer({ status, text }: HttpResponse): unknown {
+function parseResponse({ status, text }: HttpResponse): unknown {
   if (status === 204) return { result: 'allow' };
   if (status === 401 || status === 403) return { result: 'deny' };
-  if (status !== 200) throw fault(`the status ${status}`);
+  if (status !== 200) throw invalidResponseError(`the status ${status}`);
   return JSON.parse(text);
 }
 
-function fault(what: string): ClusterError {
+function invalidResponseError(what: string): ClusterError {
   return new ClusterError('unavailable', `the answer of the login service has ${what}`);
 }

@@ -9,7 +9,7 @@ import {
   type JWTVerifyOptions,
 } from 'jose';
 import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToRights } from '../access/topic-rules.js';
+import { aclToPermissions } from '../access/topic-rules.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { readField } from '../../../base/errors.js';
 import { LimitedLog } from '../../../base/limited-log.js';
@@ -54,7 +54,8 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       if (error instanceof errors.JWTExpired) return refuse(expired);
       if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
       // Only with a JWKS server can an error have a cause other than the token.
-      if (login.jwksUrl === undefined || tokenFaults.some((fault) => error instanceof fault)) return nextLogin;
+      if (login.jwksUrl === undefined || tokenErrors.some((errorClass) => error instanceof errorClass))
+        return nextLogin;
       throw error;
     }
     const { acl, exp } = claims;
@@ -66,8 +67,8 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     if (clientIdClaim !== undefined && findName(claims, clientIdClaim) !== clientId) {
       return refuse(`its claim ${clientIdClaim} is not the client id`);
     }
-    const rights = acl === undefined ? {} : aclToRights(acl, { clientId, user });
-    return { kind: 'admitted', user, ...rights, ...withoutUndefined({ untilMs }) };
+    const permissions = acl === undefined ? {} : aclToPermissions(acl, { clientId, user });
+    return { kind: 'admitted', user, ...permissions, ...withoutUndefined({ untilMs }) };
   };
 }
 
@@ -113,7 +114,7 @@ const signatures = [
   'Ed25519',
   ...['RS', 'PS', 'ES'].flatMap((kind) => [256, 384, 512].map((bits) => kind + bits)),
 ];
-const tokenFaults = [
+const tokenErrors = [
   errors.JWSInvalid,
   errors.JWTInvalid,
   errors.JOSEAlgNotAllowed,
@@ -137,8 +138,8 @@ async function openKeyServer(url: string, login: JwtLogin, deps: LoginDeps): Pro
   const client = new HttpClient({ answerBytesMax: 4_194_304, resends: true });
   return createRemoteJWKSet(new URL(url), {
     [customFetch]: async (_url, { headers, signal }) => {
-      const place = urlToRequest(url, Object.fromEntries(headers), tls());
-      const { status, text } = await client.request({ ...place, method: 'GET', signal });
+      const request = urlToRequest(url, Object.fromEntries(headers), tls());
+      const { status, text } = await client.request({ ...request, method: 'GET', signal });
       return new Response(status === 200 ? text : null, { status });
     },
   });

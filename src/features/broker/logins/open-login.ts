@@ -6,7 +6,7 @@ import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
 import { readLoginName } from '../../../base/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
-import { DeviceRights } from './device-rights.js';
+import { DevicePermissions } from './device-rights.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import { createTokenLogin, tokenKinds } from './token-login.js';
@@ -40,9 +40,11 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
   if (login.kind === 'devices') {
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
     const revocations = deviceRevocationsOf(deps.node);
-    const rights = new DeviceRights(deps);
-    const ofTenants = { revocations, access: parts.access, rights };
-    return rights.withClientIds(withTenantDevices(createDeviceLogin(devices, rights), devices.authenticate, ofTenants));
+    const permissions = new DevicePermissions(deps);
+    const tenantDeps = { revocations, access: parts.access, rights: permissions };
+    return permissions.withClientIds(
+      withTenantDevices(createDeviceLogin(devices, permissions), devices.authenticate, tenantDeps),
+    );
   }
   if (login.kind === 'certificate') return byCertificate;
   await followLabels(deps.node);
@@ -57,16 +59,16 @@ function byAccount(access: Access, passwords: Passwords): Login {
     if (key === undefined && stored === undefined) return nextLogin;
     // The principal is fetched first, so that a change during the password check revokes it.
     const principal = access.principalOf(user, 'translates-tenants');
-    const answer =
+    const admission =
       access.mustChangePassword?.(user) === true || principal.scope.tenant?.phase !== undefined
         ? ({ kind: 'refused', reason: 'not-authorized' } as const)
         : ({ kind: 'admitted', principal } as const);
     // A key that was given as a string is stored as its hash.
-    if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return answer;
+    if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admission;
     if (stored === undefined) return badCredentials;
     return passwords
       .check(stored, password, readLoginName(user).tenant)
-      .then((isRight) => (isRight && access.passwordOf?.(user) === stored ? answer : badCredentials));
+      .then((isCorrect) => (isCorrect && access.passwordOf?.(user) === stored ? admission : badCredentials));
   };
 }
 
@@ -97,20 +99,20 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
   return async ({ user = '', password = emptyBytes }) => {
     const hash = hashes.get(user);
     if (hash === undefined) return nextLogin;
-    const isRight = (await findPasswordCheck(hash)?.(password)) === true;
+    const isCorrect = (await findPasswordCheck(hash)?.(password)) === true;
     // The file may have changed during the check.
-    return isRight && hashes.get(user) === hash ? { kind: 'admitted' } : badCredentials;
+    return isCorrect && hashes.get(user) === hash ? { kind: 'admitted' } : badCredentials;
   };
 }
 
 /** The broker login `devices`: the user is `product/id`, and may use only the topics of that device. */
-function createDeviceLogin(devices: Pick<Devices, 'authenticate'>, rights: DeviceRights): Login {
+function createDeviceLogin(devices: Pick<Devices, 'authenticate'>, permissions: DevicePermissions): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
-    if (!rights.isDevice(user)) return nextLogin;
+    if (!permissions.isDevice(user)) return nextLogin;
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;
     if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);
-    return { ...admission, ...rights.of(user, admission.pass) };
+    return { ...admission, ...permissions.of(user, admission.pass) };
   };
 }

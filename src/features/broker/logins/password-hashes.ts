@@ -59,7 +59,7 @@ const waitingMax = 100;
  * a repeat must not cost another check.
  */
 const bcryptChecks = new BoundedMap<string, Promise<boolean>>(10_000);
-let markKey: Uint8Array | undefined;
+let cacheHmacKey: Uint8Array | undefined;
 
 /**
  * Runs one bcrypt check at a time. bcrypt runs on the event loop, and the node must be able to respond to its peers in
@@ -67,14 +67,14 @@ let markKey: Uint8Array | undefined;
  */
 async function checkBcrypt(password: Uint8Array, hash: string): Promise<boolean> {
   const { compare } = await import('bcryptjs');
-  markKey ??= randomBytes(32);
-  const mark = createHmac('sha256', markKey).update(hash).update(password).digest('base64');
-  const known = bcryptChecks.get(mark);
+  cacheHmacKey ??= randomBytes(32);
+  const cacheKey = createHmac('sha256', cacheHmacKey).update(hash).update(password).digest('base64');
+  const known = bcryptChecks.get(cacheKey);
   if (known !== undefined) return known;
   if (waiting >= waitingMax) throw new ClusterError('overloaded', 'too many clients wait for a bcrypt check');
   waiting += 1;
   const check = lastBcrypt.then(() => compare(bytesToText(password), hash));
-  bcryptChecks.set(mark, check);
+  bcryptChecks.set(cacheKey, check);
   lastBcrypt = Promise.allSettled([check]).then(() => (waiting -= 1));
   return check;
 }

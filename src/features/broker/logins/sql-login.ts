@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { allRights, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { aclToRights, type ClientNames } from '../access/topic-rules.js';
+import { allPermissions, badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
+import { aclToPermissions, type ClientNames } from '../access/topic-rules.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import type { RunQuery, SqlLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret } from './password-hashes.js';
@@ -33,12 +33,12 @@ export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<
     if (password === undefined) return nextLogin;
     const [row] = await select(login.query, attempt);
     if (row === undefined) return nextLogin;
-    if (!(await isPassword(password, row, login))) return badCredentials;
+    if (!(await isCorrectPassword(password, row, login))) return badCredentials;
     const names = { clientId: attempt.clientId, user: findUser(row, attempt, login) };
     const admission = { kind: 'admitted', user: names.user } as const;
-    if (Number(readField(row, 'is_superuser')) === 1) return { ...admission, ...allRights };
+    if (Number(readField(row, 'is_superuser')) === 1) return { ...admission, ...allPermissions };
     if (login.aclQuery === undefined) return admission;
-    return { ...admission, ...aclToRights(await select(login.aclQuery, names), names) };
+    return { ...admission, ...aclToPermissions(await select(login.aclQuery, names), names) };
   };
 }
 
@@ -52,7 +52,11 @@ function findUser(row: unknown, { clientId, user = '' }: ClientNames, { query }:
   return /\$\{username\}/.test(query) ? user : clientId;
 }
 
-async function isPassword(password: Uint8Array, row: unknown, { hash, saltPosition }: SqlLogin): Promise<boolean> {
+async function isCorrectPassword(
+  password: Uint8Array,
+  row: unknown,
+  { hash, saltPosition }: SqlLogin,
+): Promise<boolean> {
   const [stored, salt] = [readField(row, 'password_hash'), readField(row, 'salt') ?? ''];
   if (typeof stored !== 'string' || typeof salt !== 'string') {
     throw new ClusterError(

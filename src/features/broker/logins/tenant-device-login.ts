@@ -4,8 +4,8 @@ import { firstRevoked, type Revocations } from '../../../cluster/access/revocati
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import type { Admission, Authenticate } from '../../devices/api/device.js';
 import { badCredentials, type BrokerRights } from '../access.js';
-import { admissionToGrants, keepPass, type Login, type Verdict } from '../access/admitted.js';
-import type { DeviceRights } from './device-rights.js';
+import { admissionToGrants, attachPass, type Login, type Verdict } from '../access/admitted.js';
+import type { DevicePermissions } from './device-rights.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 
@@ -13,7 +13,7 @@ import type { LoginPass } from '../../devices/api/login-pass.js';
 export interface TenantDeviceDeps {
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
-  readonly rights: Pick<DeviceRights, 'isDevice'> & {
+  readonly rights: Pick<DevicePermissions, 'isDevice'> & {
     of(device: string, pass: LoginPass | undefined): BrokerRights & { readonly pass?: LoginPass | undefined };
   };
 }
@@ -48,18 +48,18 @@ export async function admitTenantDevice(
   if (tenant === undefined) return badCredentials;
   // This must precede `check`, which may register the device.
   if (tenant.phase !== undefined) return { kind: 'refused', reason: 'not-authorized' };
-  const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
+  const [since, tenantRevoked] = [revocations.count, access.signalOfTenant(name)];
   const admission = await check();
   if (admission.kind === 'refused') return admission;
   const { pass, user = '' } = admission;
   if (findTenant(user) !== name || !rights.isDevice(user)) return badCredentials;
-  const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
-  const facts = { name: user, scope: { tenant }, revoked };
-  if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
+  const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), tenantRevoked);
+  const info = { name: user, scope: { tenant }, revoked };
+  if (pass?.enrol !== undefined) return admitEnrolling(info, enrolTopicsOf(user), pass);
   const granted = rights.of(user, pass);
   const grants = admissionToGrants({
     allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
     ...granted,
   });
-  return { kind: 'admitted', user, principal: keepPass(new Principal({ ...facts, grants }), granted.pass ?? pass) };
+  return { kind: 'admitted', user, principal: attachPass(new Principal({ ...info, grants }), granted.pass ?? pass) };
 }

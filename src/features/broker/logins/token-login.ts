@@ -7,8 +7,8 @@ import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/d
 import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
 import { hasProvisioning } from '../../devices/api/provisioning.js';
 import { badCredentials, nextLogin } from '../access.js';
-import type { Login, LoginAnswer, Verdict } from '../access/admitted.js';
-import { DeviceRights } from './device-rights.js';
+import type { Login, LoginResult, Verdict } from '../access/admitted.js';
+import { DevicePermissions } from './device-rights.js';
 import { admitEnrolling } from './enrolling-client.js';
 import type { LoginDeps } from './login-deps.js';
 import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.js';
@@ -28,14 +28,14 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   // All ThingsBoard devices use the same topics, so they may read only the topics on which the broker forwards nothing
   // between clients.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
-  const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
-  const rights = new DeviceRights({ node, protocol });
-  const byToken = rights.withClientIds(
+  const shared = { mayPublish: isThingsBoardTopic, maySubscribe: isThingsBoardTopic, mayRead: isPrivate };
+  const permissions = new DevicePermissions({ node, protocol });
+  const byToken = permissions.withClientIds(
     checkTokens(node, {
-      isDevice: (user) => rights.isDevice(user) && (givesOwnTopics || rights.hasProtocols(user)),
+      isDevice: (user) => permissions.isDevice(user) && (givesOwnTopics || permissions.hasProtocols(user)),
       of: (device, pass) =>
         givesOwnTopics
-          ? rights.of(device, pass, isThingsBoard && rights.hasProtocols(device) ? shared : undefined)
+          ? permissions.of(device, pass, isThingsBoard && permissions.hasProtocols(device) ? shared : undefined)
           : shared,
     }),
   );
@@ -50,22 +50,23 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
 }
 
 /** A login in which the user name is the device's secret `accessToken`, and there is no password. */
-function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login {
+function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
     const secret = textToBytes(user);
-    const check = async (): Promise<LoginAnswer> => {
+    const check = async (): Promise<LoginResult> => {
       const admission = await devicesOf(node).authenticate({
         ...attempt,
         user: undefined,
         password: secret,
         isToken: true,
       });
-      if (admission.kind === 'admitted') return { ...admission, ...rights.of(admission.user ?? '', admission.pass) };
+      if (admission.kind === 'admitted')
+        return { ...admission, ...permissions.of(admission.user ?? '', admission.pass) };
       // The tenant form is tried second, because an ordinary token may also contain `@`, and no tenant may shadow it.
-      const verdict = isWrong(admission) ? await checkTenantToken(node, user, rights) : admission;
-      return isWrong(verdict) ? nextLogin : verdict;
+      const verdict = isBadCredentials(admission) ? await checkTenantToken(node, user, permissions) : admission;
+      return isBadCredentials(verdict) ? nextLogin : verdict;
     };
     // With a certificate, the user name may be meant for the next login. Such attempts are counted separately, and go
     // on to the next login when they exceed the limit.
@@ -81,14 +82,19 @@ function checkTokens(node: HostNode, rights: TenantDeviceDeps['rights']): Login 
 }
 
 /** Checks the token of a tenant's device, which appends the tenant like an account does: `TOKEN@acme`. */
-async function checkTenantToken(node: HostNode, user: string, rights: TenantDeviceDeps['rights']): Promise<Verdict> {
+async function checkTenantToken(
+  node: HostNode,
+  user: string,
+  permissions: TenantDeviceDeps['rights'],
+): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;
-  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), rights };
+  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), rights: permissions };
   return admitTenantDevice(deps, tenant, async () => (await loadDevices(node)).admitByToken(token, tenant));
 }
 
-const isWrong = (verdict: Verdict): boolean => verdict.kind === 'refused' && verdict.reason === 'bad-credentials';
+const isBadCredentials = (verdict: Verdict): boolean =>
+  verdict.kind === 'refused' && verdict.reason === 'bad-credentials';
 
-const isOfThingsBoard = (topic: string): boolean =>
+const isThingsBoardTopic = (topic: string): boolean =>
   /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[tar]|fw)(?:\/|$))/.test(topic);

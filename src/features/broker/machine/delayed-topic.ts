@@ -15,8 +15,8 @@ export function isDelayedTopic(topic: string): boolean {
  * Parses a delayed topic. As in EMQX, the time is in seconds, and a value above the maximum delay is a Unix time.
  * Returns `undefined` if the time or topic is invalid.
  */
-export function findDelayedTopic(whole: string, wallMs: number): DelayedTopic | undefined {
-  const [, time, topic = ''] = /^\$delayed\/(\d{1,12})\/(.+)$/s.exec(whole) ?? [];
+export function findDelayedTopic(fullTopic: string, wallMs: number): DelayedTopic | undefined {
+  const [, time, topic = ''] = /^\$delayed\/(\d{1,12})\/(.+)$/s.exec(fullTopic) ?? [];
   if (time === undefined || isDelayedTopic(topic) || findTopicError(topic) !== undefined) return undefined;
   const timeMs = Number(time) * 1000;
   const delayMs = timeMs <= delayMsMax ? timeMs : Math.ceil(timeMs - wallMs);

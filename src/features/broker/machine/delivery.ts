@@ -23,17 +23,17 @@ export class Delivery {
   /** The stored form of the message, if the session is stored. */
   stored: StoredMessage | undefined;
 
-  constructor(message: Message, qos: Qos, wishes: DeliveryWishes) {
+  constructor(message: Message, qos: Qos, options: DeliveryOptions) {
     this.message = message;
     this.qos = qos;
-    this.retain = wishes.retain;
-    this.subscriptionIds = wishes.subscriptionIds;
-    this.shared = wishes.shared;
+    this.retain = options.retain;
+    this.subscriptionIds = options.subscriptionIds;
+    this.shared = options.shared;
   }
 }
 
 /** The properties of a delivery that depend on the subscription. */
-export interface DeliveryWishes {
+export interface DeliveryOptions {
   readonly retain: boolean;
   readonly subscriptionIds: readonly number[] | undefined;
   readonly shared: string | undefined;

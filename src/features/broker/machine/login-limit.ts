@@ -24,7 +24,7 @@ export class LoginLimit {
   /** Estimated duration of a login without queueing. */
   #baseMs: number | undefined;
   /** Time since which the limit has been `limitMin`, or `Infinity` if it is higher. */
-  #lowestMs = Infinity;
+  #atMinSinceMs = Infinity;
   #period: { readonly sinceMs: number; count: number; totalMs: number } | undefined;
 
   get limit(): number {
@@ -57,12 +57,12 @@ export class LoginLimit {
     if (period.count < this.#limit && elapsedMs < this.#targetMs) return;
     const meanMs = period.totalMs / period.count;
     // A delay that remains at the lowest limit is not caused by logins, so it becomes the new base.
-    this.#baseMs = Math.min(meanMs, beganMs >= this.#lowestMs ? baseMsMax : this.#baseMs);
+    this.#baseMs = Math.min(meanMs, beganMs >= this.#atMinSinceMs ? baseMsMax : this.#baseMs);
     // The limit is fully used, so limit / duration is the rate. Counting would be less exact, because logins that begin
     // together also end together.
-    const wanted = (this.#limit / meanMs) * this.#targetMs;
-    this.#limit = Math.round(Math.max(limitMin, this.#limit / 2, Math.min(2 * this.#limit, wanted)));
-    this.#lowestMs = this.#limit === limitMin ? Math.min(this.#lowestMs, nowMs) : Infinity;
+    const targetLimit = (this.#limit / meanMs) * this.#targetMs;
+    this.#limit = Math.round(Math.max(limitMin, this.#limit / 2, Math.min(2 * this.#limit, targetLimit)));
+    this.#atMinSinceMs = this.#limit === limitMin ? Math.min(this.#atMinSinceMs, nowMs) : Infinity;
     this.#period = { sinceMs: nowMs, count: 0, totalMs: 0 };
   }
 }

@@ -32,7 +32,10 @@ export class RemoteSession implements ClientSession {
    * The acknowledgement that is expected from the client, by packet identifier. `none` means that the client waits for
    * PUBREL.
    */
-  readonly #owed = new Map<number, { readonly place: number; packet: 'puback' | 'pubrec' | 'none' | 'pubcomp' }>();
+  readonly #expectedAcks = new Map<
+    number,
+    { readonly place: number; packet: 'puback' | 'pubrec' | 'none' | 'pubcomp' }
+  >();
   /**
    * Packets from the slot that wait for capacity of the client. The slot sends at most four times the client's Receive
    * Maximum.
@@ -58,7 +61,7 @@ export class RemoteSession implements ClientSession {
   }
 
   get sentCount(): number {
-    return this.#owed.size;
+    return this.#expectedAcks.size;
   }
 
   get queuedCount(): number {
@@ -92,14 +95,14 @@ export class RemoteSession implements ClientSession {
       this.proceed();
       return;
     }
-    const owed = this.#owed.get(notice.packetId);
-    if (message !== undefined || owed?.place !== notice.place || owed.packet !== 'none') return;
-    owed.packet = 'pubcomp';
+    const expected = this.#expectedAcks.get(notice.packetId);
+    if (message !== undefined || expected?.place !== notice.place || expected.packet !== 'none') return;
+    expected.packet = 'pubcomp';
     this.#link?.release(notice.packetId);
   }
 
   proceed(): void {
-    while (this.#link?.isFull === false && this.#owed.size < this.#link.receiveMax) {
+    while (this.#link?.isFull === false && this.#expectedAcks.size < this.#link.receiveMax) {
       const next = this.#held.shift();
       if (next === undefined) return;
       this.#send(next.notice, next.message, this.#link);
@@ -111,9 +114,9 @@ export class RemoteSession implements ClientSession {
   }
 
   onPubrec(packetId: number, code: number): boolean {
-    const owed = this.#owed.get(packetId)?.packet;
-    if (owed === 'pubcomp') this.#link?.release(packetId);
-    return owed === 'pubcomp' || owed === 'none' || this.#acknowledge('pubrec', packetId, code);
+    const expected = this.#expectedAcks.get(packetId)?.packet;
+    if (expected === 'pubcomp') this.#link?.release(packetId);
+    return expected === 'pubcomp' || expected === 'none' || this.#acknowledge('pubrec', packetId, code);
   }
 
   onPubcomp(packetId: number): boolean {
@@ -121,7 +124,7 @@ export class RemoteSession implements ClientSession {
   }
 
   hasSent(packetId: number): boolean {
-    return this.#owed.has(packetId);
+    return this.#expectedAcks.has(packetId);
   }
 
   /** Checks only the identifiers that were received on this connection. The slot has the complete set. */
@@ -139,7 +142,7 @@ export class RemoteSession implements ClientSession {
 
   #send({ packetId, place, terms, dup }: SendNotice, message: Message | undefined, link: SessionLink): void {
     if (message === undefined) {
-      this.#owed.set(packetId, { place, packet: 'pubcomp' });
+      this.#expectedAcks.set(packetId, { place, packet: 'pubcomp' });
       link.release(packetId);
       return;
     }
@@ -151,7 +154,7 @@ export class RemoteSession implements ClientSession {
     // The client does not acknowledge a queued message at QoS 0, so this node does. Its duplicate is not sent.
     if (isAllowed && ((terms.qos === 0 && dup) || link.publish(delivery, dup))) {
       if (terms.qos === 0) this.#effects.acknowledge(packet, packetId, codes.success);
-      else this.#owed.set(packetId, { place, packet });
+      else this.#expectedAcks.set(packetId, { place, packet });
       return;
     }
     if (isAllowed) this.#effects.onDropped('too-large', topic);
@@ -161,13 +164,13 @@ export class RemoteSession implements ClientSession {
   }
 
   #acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number): boolean {
-    const owed = this.#owed.get(packetId);
-    if (owed?.packet !== packet) return false;
+    const expected = this.#expectedAcks.get(packetId);
+    if (expected?.packet !== packet) return false;
     // PUBREL waits until the slot has stored the PUBREC. Otherwise a new owner could send the message a second time.
-    if (packet === 'pubrec' && code < 0x80) owed.packet = 'none';
-    else this.#owed.delete(packetId);
+    if (packet === 'pubrec' && code < 0x80) expected.packet = 'none';
+    else this.#expectedAcks.delete(packetId);
     if (code >= 0x80) this.#effects.onDropped('refused');
-    const inFlightCount = this.#waitingCount + this.#owed.size + this.#held.length + 1;
+    const inFlightCount = this.#waitingCount + this.#expectedAcks.size + this.#held.length + 1;
     const mayWait = packet === 'puback' && 2 * inFlightCount <= (this.#link?.receiveMax ?? 0);
     this.#waitingCount = mayWait ? this.#waitingCount + 1 : 0;
     this.#effects.acknowledge(packet, packetId, code, mayWait);

@@ -1,7 +1,7 @@
 import { must } from '../../../base/assert.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import { SmallMap } from '../../../base/collections/small-map.js';
-import { Delivery, type DeliveryWishes } from './delivery.js';
+import { Delivery, type DeliveryOptions } from './delivery.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
@@ -33,12 +33,12 @@ interface Target {
   /** True if a subscription may exclude the client's own messages. */
   readonly hasNoLocal: boolean;
   /** Delivery options for messages without the retain flag. */
-  readonly plain: DeliveryWishes;
+  readonly plain: DeliveryOptions;
   /**
    * Delivery options for messages with the retain flag. They preserve the flag if a subscription has Retain As
    * Published.
    */
-  readonly retained: DeliveryWishes;
+  readonly retained: DeliveryOptions;
 }
 
 /**
@@ -52,7 +52,7 @@ export class Router {
    * Cache of the targets of recently used topics. Every change of a subscription or of a client's read permissions
    * clears it.
    */
-  #known = new Map<string, readonly Target[]>();
+  #cache = new Map<string, readonly Target[]>();
   #searches = 0;
   readonly #onChange: (() => void) | undefined;
 
@@ -104,7 +104,7 @@ export class Router {
 
   /** Delivers a message to every client that is subscribed to its topic. Returns the number of these clients. */
   route(message: Message, now: MonotonicMs): number {
-    const targets = this.#known.get(message.topic) ?? this.#find(message.topic);
+    const targets = this.#cache.get(message.topic) ?? this.#find(message.topic);
     if (targets.length > 1) message.templates ??= [];
     let shared: Delivery | undefined;
     for (const target of targets) {
@@ -114,9 +114,9 @@ export class Router {
           (one) => !one.noLocal && one.mayRead?.(message.topic, message.publisher) !== false,
         );
         if (rest.length > 0) deliver(toTarget(session, rest), message, now);
-      } else if (target.plain === plainWishes && (message.qos === 0 || target.qos === 0) && !message.retain) {
+      } else if (target.plain === defaultOptions && (message.qos === 0 || target.qos === 0) && !message.retain) {
         // A delivery at QoS 0 has no state, so all clients can share one object.
-        shared ??= new Delivery(message, 0, plainWishes);
+        shared ??= new Delivery(message, 0, defaultOptions);
         session.deliver(shared, now);
       } else deliver(target, message, now);
     }
@@ -125,7 +125,7 @@ export class Router {
 
   /** True if `route` would find a client. */
   has(topic: string): boolean {
-    return (this.#known.get(topic) ?? this.#find(topic)).length > 0;
+    return (this.#cache.get(topic) ?? this.#find(topic)).length > 0;
   }
 
   #find(topic: string): readonly Target[] {
@@ -148,23 +148,23 @@ export class Router {
       }
     });
     for (const [place, all] of several) targets[place] = toTarget(must(targets[place], 'a found client').session, all);
-    if (this.#known.size >= knownTopicsMax) this.#known.clear();
-    this.#known.set(topic, targets);
+    if (this.#cache.size >= cachedTopicsMax) this.#cache.clear();
+    this.#cache.set(topic, targets);
     return targets;
   }
 
   /** Clears the cache. MUST be called when the `mayRead` of a subscription may return other results. */
   invalidateCache(): void {
     this.#onChange?.();
-    if (this.#known.size > 0) this.#known = new Map();
+    if (this.#cache.size > 0) this.#cache = new Map();
   }
 }
 
 /** Maximum number of topics in the cache. */
-const knownTopicsMax = 10_000;
+const cachedTopicsMax = 10_000;
 
 /** The delivery options of most subscriptions, as one shared object. */
-const plainWishes: DeliveryWishes = { retain: false, subscriptionIds: undefined, shared: undefined };
+const defaultOptions: DeliveryOptions = { retain: false, subscriptionIds: undefined, shared: undefined };
 
 function createClient(session: ClientSession): Client {
   return { session, subscribers: new SmallMap(), isRetired: false, search: 0, place: 0 };
@@ -179,30 +179,30 @@ function toTarget(session: ClientSession, subscriptions: readonly Subscription[]
     seesRetain ||= retainAsPublished;
     hasNoLocal ||= noLocal || (mayRead !== undefined && filter.endsWith('/#'));
   }
-  const wishes =
+  const options =
     ids === undefined
-      ? plainWishes
+      ? defaultOptions
       : { retain: false, subscriptionIds: ids.toSorted((a, b) => a - b), shared: undefined };
   return {
     session,
     subscriptions,
-    qos: bestQos(subscriptions),
+    qos: highestQos(subscriptions),
     hasNoLocal,
-    plain: wishes,
-    retained: seesRetain ? { ...wishes, retain: true } : wishes,
+    plain: options,
+    retained: seesRetain ? { ...options, retain: true } : options,
   };
 }
 
 /** The highest QoS of these subscriptions. */
-export function bestQos(subscriptions: readonly Subscription[]): Qos {
-  let best: Qos = 0;
-  for (const { qos } of subscriptions) if (qos > best) best = qos;
-  return best;
+export function highestQos(subscriptions: readonly Subscription[]): Qos {
+  let highest: Qos = 0;
+  for (const { qos } of subscriptions) if (qos > highest) highest = qos;
+  return highest;
 }
 
 function deliver({ session, qos, plain, retained }: Target, message: Message, now: MonotonicMs): void {
-  const wishes = message.retain ? retained : plain;
-  session.deliver(new Delivery(message, lesserQos(qos, message.qos), wishes), now);
+  const options = message.retain ? retained : plain;
+  session.deliver(new Delivery(message, lesserQos(qos, message.qos), options), now);
 }
 
 /** The QoS of a delivery: the lower of the granted and the published QoS (3.8.4). */

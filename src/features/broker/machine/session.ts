@@ -109,7 +109,7 @@ export type ClientSession = Pick<
  * to sent, at QoS 2 on to released, and then ends. Messages at QoS 0 bypass the queue, unless a slot has stored them.
  *
  * Invariants:
- * - A delivery is in at most one of `#queue`, `#doubted` and `#sent`.
+ * - A delivery is in at most one of `#queue`, `#maybeExpired` and `#sent`.
  * - After `attach`, unacknowledged messages are resent in their original order, before any queued one.
  * - At most `receiveMax` plus `aheadMax` deliveries count as unacknowledged on the link.
  * - Only unsent messages expire, or are dropped because the queue is full.
@@ -125,18 +125,18 @@ export class Session {
   readonly #holding: Holding | undefined;
   /** Sent and unacknowledged deliveries by packet identifier, in the order in which they were sent. */
   readonly #sent = new SmallMap<number, Delivery>();
-  /** Unsent deliveries. The entries before `#queueAt` have already been taken. */
+  /** Unsent deliveries. The entries before `#queueHead` have already been taken. */
   #queue: Delivery[] = [];
-  #queueAt = 0;
-  /** Total payload size of the deliveries in `#queue` and `#doubted`. */
+  #queueHead = 0;
+  /** Total payload size of the deliveries in `#queue` and `#maybeExpired`. */
   #queueBytes = 0;
   /**
    * Deliveries that appear expired by an uncertain clock (`isExpiryUncertain`), and so are neither sent nor dropped.
    * `#takeWaiting` puts them back into the queue.
    */
-  #doubted: Delivery[] | undefined;
+  #maybeExpired: Delivery[] | undefined;
   /** Deliveries of `#sent` that were sent on an earlier connection and still have to be resent. */
-  #again: Delivery[] = [];
+  #toResend: Delivery[] = [];
   /** Packet identifiers of the client's QoS 2 messages between PUBLISH and PUBREL. */
   #incoming: Set<number> | undefined;
   #held: HeldChanges | undefined;
@@ -164,7 +164,7 @@ export class Session {
 
   /** Number of messages that wait to be sent. */
   get queuedCount(): number {
-    return this.#queue.length - this.#queueAt;
+    return this.#queue.length - this.#queueHead;
   }
 
   /** Number of the client's QoS 2 messages that it has not released. */
@@ -176,15 +176,15 @@ export class Session {
   attach(link: SessionLink, now: MonotonicMs): void {
     this.#link = link;
     this.#unacknowledged = 0;
-    this.#again = [...this.#sent.values()];
-    for (const delivery of this.#again) delivery.isCounted = false;
+    this.#toResend = [...this.#sent.values()];
+    for (const delivery of this.#toResend) delivery.isCounted = false;
     this.proceed(now);
   }
 
   /** Called when the connection has ended. */
   detach(): void {
     this.#link = undefined;
-    this.#again = [];
+    this.#toResend = [];
   }
 
   /** Sends a message to the client, or else queues or drops it. */
@@ -197,7 +197,7 @@ export class Session {
       if (link === undefined) this.#observer.onDropped(this, delivery, 'not-connected');
       else if (link.isFull) this.#observer.onDropped(this, delivery, 'not-reading');
       else if (!link.publish(delivery, false)) this.#observer.onDropped(this, delivery, 'too-large');
-    } else if (link !== undefined && this.#maySend(link) && this.queuedCount === 0 && this.#again.length === 0) {
+    } else if (link !== undefined && this.#maySend(link) && this.queuedCount === 0 && this.#toResend.length === 0) {
       if (!delivery.message.isExpired(now)) this.#send(delivery, link);
       else if (this.#setAside(delivery)) this.#observer.onDelivery(this, delivery);
       else this.#observer.onDropped(this, delivery, 'expired');
@@ -208,8 +208,8 @@ export class Session {
   proceed(now: MonotonicMs): void {
     const link = this.#link;
     if (link === undefined) return;
-    while (this.#again.length > 0 && this.#maySend(link)) this.#sendAgain(link);
-    while (this.queuedCount > 0 && this.#again.length === 0 && (this.#maySend(link) || this.#maySendAhead(link))) {
+    while (this.#toResend.length > 0 && this.#maySend(link)) this.#resendNext(link);
+    while (this.queuedCount > 0 && this.#toResend.length === 0 && (this.#maySend(link) || this.#maySendAhead(link))) {
       const next = this.#shift();
       if (next === undefined) return;
       if (!next.message.isExpired(now)) {
@@ -303,7 +303,7 @@ export class Session {
    * so `proceed` should follow.
    */
   dropWaiting(isOld: (delivery: Delivery) => boolean): void {
-    if (this.queuedCount === 0 && this.#doubted === undefined) return;
+    if (this.queuedCount === 0 && this.#maybeExpired === undefined) return;
     for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
   }
 
@@ -314,8 +314,8 @@ export class Session {
   /** All deliveries in order, starting with the sent ones. */
   *deliveries(): Generator<Delivery, void> {
     yield* this.#sent.values();
-    yield* this.#doubted ?? [];
-    for (let index = this.#queueAt; index < this.#queue.length; index += 1) {
+    yield* this.#maybeExpired ?? [];
+    for (let index = this.#queueHead; index < this.#queue.length; index += 1) {
       const delivery = this.#queue[index];
       if (delivery !== undefined) yield delivery;
     }
@@ -347,28 +347,28 @@ export class Session {
     this.#holding?.add('sessions', 0, change * heapCosts.packetId);
   }
 
-  #takeWaiting(isMeant: (delivery: Delivery) => boolean): readonly Delivery[] {
+  #takeWaiting(matches: (delivery: Delivery) => boolean): readonly Delivery[] {
     const taken: Delivery[] = [];
-    const waiting = (this.#doubted ?? []).concat(this.#queue.slice(this.#queueAt));
-    this.#doubted = undefined;
-    this.#queueAt = 0;
+    const waiting = (this.#maybeExpired ?? []).concat(this.#queue.slice(this.#queueHead));
+    this.#maybeExpired = undefined;
+    this.#queueHead = 0;
     this.#queue = [];
-    for (const delivery of waiting) (isMeant(delivery) ? taken : this.#queue).push(delivery);
+    for (const delivery of waiting) (matches(delivery) ? taken : this.#queue).push(delivery);
     for (const delivery of taken) this.#countQueued(delivery, -1);
     return taken;
   }
 
   /**
-   * Moves an apparently expired message to `#doubted`. Returns false if it has certainly expired, or if the limits
+   * Moves an apparently expired message to `#maybeExpired`. Returns false if it has certainly expired, or if the limits
    * leave no space for it.
    */
   #setAside(delivery: Delivery): boolean {
     const { queueMax, queueBytesMax } = this.#limits;
     const { payload } = delivery.message;
-    const fits = (this.#doubted?.length ?? 0) < queueMax && this.#queueBytes + payload.length <= queueBytesMax;
+    const fits = (this.#maybeExpired?.length ?? 0) < queueMax && this.#queueBytes + payload.length <= queueBytesMax;
     if (!fits || this.#observer.isExpiryUncertain?.(delivery) !== true) return false;
     if (this.#findRefusal(delivery) !== undefined) return false;
-    (this.#doubted ??= []).push(delivery);
+    (this.#maybeExpired ??= []).push(delivery);
     this.#countQueued(delivery, 1);
     return true;
   }
@@ -383,7 +383,7 @@ export class Session {
    */
   #maySendAhead({ receiveMax, aheadMax }: SessionLink): boolean {
     if (aheadMax === undefined || this.#unacknowledged >= receiveMax + aheadMax) return false;
-    const next = this.#queue[this.#queueAt];
+    const next = this.#queue[this.#queueHead];
     return next?.qos === 1 && next.message.expiresAt === undefined && next.message.payload.length <= aheadBytesMax;
   }
 
@@ -398,8 +398,8 @@ export class Session {
     this.#observer.onDropped(this, delivery, 'too-large');
   }
 
-  #sendAgain(link: SessionLink): void {
-    const delivery = this.#again.shift();
+  #resendNext(link: SessionLink): void {
+    const delivery = this.#toResend.shift();
     // The delivery may have been acknowledged or taken back since `attach`.
     if (delivery === undefined || this.#sent.get(delivery.packetId) !== delivery) return;
     if (delivery.isReleased) {
@@ -445,7 +445,9 @@ export class Session {
     const countBefore = this.queuedCount;
     let freedBytes = 0;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
-      const oldest = this.#mayReplaceOldest(delivery) ? (this.#shiftDoubted(delivery) ?? this.#shift()) : undefined;
+      const oldest = this.#mayReplaceOldest(delivery)
+        ? (this.#shiftMaybeExpired(delivery) ?? this.#shift())
+        : undefined;
       if (oldest === undefined) {
         this.#observer.onDropped(this, delivery, 'queue-full');
         return;
@@ -486,26 +488,26 @@ export class Session {
    * acknowledged to its publisher.
    */
   #mayReplaceOldest({ qos }: Delivery): boolean {
-    return this.#limits.whenFull === 'drop-oldest' && (qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
+    return this.#limits.whenFull === 'drop-oldest' && (qos > 0 || this.#queue[this.#queueHead]?.qos === 0);
   }
 
   /**
    * Takes the oldest set-aside message for eviction. These are older than all queued ones. They count towards
    * `queueBytesMax`, but not `queueMax`.
    */
-  #shiftDoubted({ qos }: Delivery): Delivery | undefined {
-    const oldest = qos > 0 && this.queuedCount < this.#limits.queueMax ? this.#doubted?.shift() : undefined;
+  #shiftMaybeExpired({ qos }: Delivery): Delivery | undefined {
+    const oldest = qos > 0 && this.queuedCount < this.#limits.queueMax ? this.#maybeExpired?.shift() : undefined;
     if (oldest !== undefined) this.#countQueued(oldest, -1);
     return oldest;
   }
 
   #shift(): Delivery | undefined {
-    const next = this.#queue[this.#queueAt];
+    const next = this.#queue[this.#queueHead];
     if (next === undefined) return undefined;
-    this.#queueAt += 1;
+    this.#queueHead += 1;
     this.#countQueued(next, -1);
     // The consumed prefix is removed only occasionally, so that each message is copied once on average.
-    if (this.#queueAt === this.#queue.length || this.#queueAt > 64) this.#trim();
+    if (this.#queueHead === this.#queue.length || this.#queueHead > 64) this.#trim();
     return next;
   }
 
@@ -527,9 +529,9 @@ export class Session {
   }
 
   #trim(): void {
-    if (this.#queueAt * 2 < this.#queue.length) return;
-    this.#queue = this.#queue.slice(this.#queueAt);
-    this.#queueAt = 0;
+    if (this.#queueHead * 2 < this.#queue.length) return;
+    this.#queue = this.#queue.slice(this.#queueHead);
+    this.#queueHead = 0;
   }
 
   #drop(delivery: Delivery, why: DropReason): void {

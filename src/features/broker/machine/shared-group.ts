@@ -69,7 +69,7 @@ export class SharedGroup {
     if (view.strategy === 'by-key') return byKey(members, topic);
     if (view.strategy === 'random') return members[view.draw(members.length)];
     const local = view.strategy === 'local-first' ? members.filter(({ node }) => node === view.self) : members;
-    return this.#takeTurn(local.length > 0 ? local : members, view);
+    return this.#chooseRoundRobin(local.length > 0 ? local : members, view);
   }
 
   /**
@@ -80,17 +80,17 @@ export class SharedGroup {
     return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
   }
 
-  #takeTurn(members: readonly SharedMember[], view: MemberView): SharedMember | undefined {
+  #chooseRoundRobin(members: readonly SharedMember[], view: MemberView): SharedMember | undefined {
     let best = 0;
-    let leastLoad = Number.POSITIVE_INFINITY;
-    for (let step = 0; step < members.length && leastLoad > 0; step += 1) {
+    let minLoad = Number.POSITIVE_INFINITY;
+    for (let step = 0; step < members.length && minLoad > 0; step += 1) {
       const at = (this.#turn + step) % members.length;
       const member = members[at];
       if (member === undefined) break;
       const load = view.strategy === 'least-pending' || view.isBusy(member) ? view.countPending(member) : 0;
-      if (load >= leastLoad) continue;
+      if (load >= minLoad) continue;
       best = at;
-      leastLoad = load;
+      minLoad = load;
     }
     this.#turn = best + 1;
     return members[best];

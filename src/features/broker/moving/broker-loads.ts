@@ -22,13 +22,13 @@ export interface BrokerLoads {
 
 /** Queries the load of all brokers, including the local one. Never rejects. */
 export async function readLoads({ rpc, parts: { clock } }: HostNode, timeoutMs = 1000): Promise<BrokerLoads> {
-  const askedMs = clock.now();
+  const startedMs = clock.now();
   const { answers, missing } = await callEachNode(rpc, load, undefined, { timeoutMs });
   const leaving = new Set(answers.flatMap(({ node, answer }) => (answer.isLeaving ? [node] : [])));
   const nodes = nodesOf(rpc, load.service).filter((node) => !leaving.has(node));
   const loads = new Map(answers.filter(({ node }) => nodes.includes(node)).map(({ node, answer }) => [node, answer]));
   // Connections that a busy node has not accepted yet appear in none of its queues, but its response is then late too.
-  const isLate = missing.length > 0 || clock.now() - askedMs > queuedMs;
+  const isLate = missing.length > 0 || clock.now() - startedMs > queuedMs;
   const isQueued = isLate || [...loads.values()].some(({ loginMs }) => loginMs > queuedMs);
   if (isQueued) return { nodes, loads, pressure: 'queued' };
   return { nodes, loads, pressure: loads.size < nodes.length ? 'unknown' : 'free' };

@@ -5,7 +5,7 @@ import type { ConnectedClient } from '../broker-context.js';
 import type { BrokerPeers } from '../cluster/broker-peers.js';
 
 /** Time allowed for a moved client to reconnect. ESP-IDF waits 10 s, and most other clients less. */
-export const returnMs = 15_000;
+export const reconnectGraceMs = 15_000;
 
 /** Disconnects clients so that they connect to other brokers. */
 export class ClientMover {
@@ -15,7 +15,7 @@ export class ClientMover {
   /** For each moved client id, a function that ends the grace period in which its devices stay online. */
   readonly #graces = new Map<string, () => void>();
   /** Round-robin position among the addresses to which clients are referred. */
-  #count = 0;
+  #nextAddressIndex = 0;
 
   constructor(clock: Clock, peers: Pick<BrokerPeers, 'others'>, clients: ReadonlySet<ConnectedClient>) {
     this.#clock = clock;
@@ -65,15 +65,15 @@ export class ClientMover {
       this.#graces.delete(clientId);
       release();
     };
-    const cancel = this.#clock.setTimer(after(this.#clock.now(), returnMs), end);
+    const cancel = this.#clock.setTimer(after(this.#clock.now(), reconnectGraceMs), end);
     this.#graces.get(clientId)?.();
     this.#graces.set(clientId, end);
   }
 
   #findReference({ scheme }: ConnectedClient, to: readonly string[]): { serverReference: string } | undefined {
     const addresses = to.flatMap((node) => findAddresses(this.#peers.others.get(node), scheme));
-    const serverReference = addresses[this.#count % addresses.length];
-    this.#count += 1;
+    const serverReference = addresses[this.#nextAddressIndex % addresses.length];
+    this.#nextAddressIndex += 1;
     return serverReference === undefined ? undefined : { serverReference };
   }
 }

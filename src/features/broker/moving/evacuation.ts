@@ -5,7 +5,7 @@ import { MovePace } from '../machine/move-pace.js';
 import { moveStepMs, readLoads } from './broker-loads.js';
 
 /** Number of clients that any cluster can admit concurrently. This many stay connected until the broker stops. */
-const fewClients = 200;
+const remainingClientsMax = 200;
 
 /**
  * Moves the clients off a node that is about to stop, while the node still fully serves the remaining ones. See
@@ -36,7 +36,7 @@ export class Evacuation {
     const { clients, limits } = this.#broker;
     const untilMs = this.#node.parts.clock.now() + extraMs + limits.moveClientsMs;
     this.#untilMs = Math.min(this.#untilMs, untilMs);
-    if (clients.size > fewClients) this.#running ??= this.#run();
+    if (clients.size > remainingClientsMax) this.#running ??= this.#run();
     return this.#running;
   }
 
@@ -46,7 +46,7 @@ export class Evacuation {
     await this.#closePorts();
     logger.info('the MQTT broker has closed its ports, and disconnects its clients', { clients: clients.size });
     const pace = new MovePace(clock.now());
-    while (clients.size > fewClients) {
+    while (clients.size > remainingClientsMax) {
       const { nodes, pressure } = await readLoads(this.#node);
       const to = nodes.filter((node) => node !== this.#node.name);
       const leftMs = this.#untilMs - clock.now();

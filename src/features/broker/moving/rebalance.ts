@@ -5,12 +5,12 @@ import type { MoveOrder, RebalanceReport, RebalanceRequest } from '../admin-rows
 import { MovePace, type Pressure } from '../machine/move-pace.js';
 import { brokerContract } from '../operations.js';
 import { moveStepMs, readLoads } from './broker-loads.js';
-import { returnMs } from './client-mover.js';
+import { reconnectGraceMs } from './client-mover.js';
 
 type Outcome = RebalanceReport['outcome'];
 
 /** The number of clients of one broker, at the start and now. */
-interface Share {
+interface NodeShare {
   readonly node: string;
   readonly before: number;
   clients: number;
@@ -43,7 +43,7 @@ export class Rebalance {
   readonly #signal: AbortSignal;
   readonly #untilMs: number;
   readonly #pace: MovePace;
-  #shares: readonly Share[] = [];
+  #shares: readonly NodeShare[] = [];
   #disconnected = 0;
   #isInterrupted = false;
 
@@ -100,19 +100,19 @@ export class Rebalance {
     return this.#findEarlyEnd() ?? (countClients(targets) - atTargets < count * progressMin ? 'sticky' : undefined);
   }
 
-  async #shed(share: Share, wanted: number, to: readonly string[]): Promise<void> {
-    for (let left = wanted; left > 0;) {
-      const pressure = await this.#look();
+  async #shed(share: NodeShare, requested: number, to: readonly string[]): Promise<void> {
+    for (let left = requested; left > 0;) {
+      const pressure = await this.#poll();
       if (this.#findEarlyEnd() !== undefined) return;
       const count = Math.min(left, this.#pace.take(this.#node.parts.clock.now(), pressure));
-      const moved = count === 0 ? 0 : await this.#order(share.node, { count, to, withWills: this.#withWills });
+      const moved = count === 0 ? 0 : await this.#requestMove(share.node, { count, to, withWills: this.#withWills });
       this.#disconnected += moved;
       share.budget -= moved;
       left = moved < count ? 0 : left - moved;
     }
   }
 
-  async #order(node: string, order: MoveOrder): Promise<number> {
+  async #requestMove(node: string, order: MoveOrder): Promise<number> {
     try {
       return await this.#node.rpc.client(brokerContract).move(order, { node, timeoutMs: 5000 });
     } catch (error) {
@@ -124,14 +124,14 @@ export class Rebalance {
 
   async #awaitReturn(total: number): Promise<void> {
     const { clock } = this.#node.parts;
-    const untilMs = clock.now() + returnMs;
+    const untilMs = clock.now() + reconnectGraceMs;
     let isBack = false;
     // `queued` can mean that a broker did not respond, and then its count is stale.
-    do isBack = (await this.#look()) !== 'queued' && countClients(this.#shares) >= total;
+    do isBack = (await this.#poll()) !== 'queued' && countClients(this.#shares) >= total;
     while (!isBack && clock.now() < untilMs && this.#findEarlyEnd() === undefined);
   }
 
-  async #look(): Promise<Pressure> {
+  async #poll(): Promise<Pressure> {
     await sleep(this.#node.parts.clock, moveStepMs);
     const { nodes, loads, pressure } = await readLoads(this.#node);
     for (const share of this.#shares) share.clients = loads.get(share.node)?.clients ?? share.clients;
@@ -140,6 +140,6 @@ export class Rebalance {
   }
 }
 
-function countClients(shares: readonly Share[]): number {
+function countClients(shares: readonly NodeShare[]): number {
   return shares.reduce((sum, { clients }) => sum + clients, 0);
 }

@@ -3,9 +3,9 @@ import { textToBytes } from '../../../base/text.js';
 import { every } from '../../../base/time/every.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { BrokerPeers } from '../cluster/broker-peers.js';
-import { type SysFacts, SysValues } from './sys-values.js';
+import { type SysSnapshot, SysValues } from './sys-values.js';
 
-export interface SysTopicsDeps extends Pick<SysFacts, 'counters' | 'traffic'> {
+export interface SysTopicsDeps extends Pick<SysSnapshot, 'counters' | 'traffic'> {
   readonly clock: Clock;
   readonly peers: Pick<BrokerPeers, 'self' | 'others'>;
   readonly periodMs: number;

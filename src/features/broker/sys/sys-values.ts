@@ -11,7 +11,7 @@ export interface Traffic {
 }
 
 /** The input from which the `$SYS` values are computed. */
-export interface SysFacts {
+export interface SysSnapshot {
   readonly counters: Readonly<BrokerCounters>;
   readonly traffic: Readonly<Traffic>;
   /** This node. */
@@ -34,12 +34,12 @@ export class SysValues {
   #readAtMs = 0;
 
   /** Returns the current value of each topic. */
-  read(facts: SysFacts): ReadonlyMap<string, string> {
+  read(snapshot: SysSnapshot): ReadonlyMap<string, string> {
     const groups: readonly (readonly [string, Values])[] = [
-      ['$SYS/broker/', this.#readMosquitto(facts)],
-      ['$SYS/broker/load/', this.#readLoads(facts)],
-      ['$SYS/', { brokers: facts.nodes.toSorted().join() }],
-      [`$SYS/brokers/${toLevel(facts.node)}/`, this.#readEmqx(facts)],
+      ['$SYS/broker/', this.#readMosquitto(snapshot)],
+      ['$SYS/broker/load/', this.#readLoads(snapshot)],
+      ['$SYS/', { brokers: snapshot.nodes.toSorted().join() }],
+      [`$SYS/brokers/${toLevel(snapshot.node)}/`, this.#readEmqx(snapshot)],
     ];
     return new Map(
       groups.flatMap(([prefix, values]) =>
@@ -48,7 +48,7 @@ export class SysValues {
     );
   }
 
-  #readMosquitto({ counters, traffic, uptimeMs }: SysFacts): Values {
+  #readMosquitto({ counters, traffic, uptimeMs }: SysSnapshot): Values {
     const { clients, sessions, sessionsAway, retained, delayed, messagesIn, messagesOut } = counters;
     return {
       version: `scalebus ${packageVersion}`,
@@ -58,7 +58,7 @@ export class SysValues {
       'clients/disconnected': sessionsAway,
       'clients/inactive': sessionsAway,
       'clients/total': sessions,
-      'clients/maximum': this.#raise('connections', clients),
+      'clients/maximum': this.#updateMax('connections', clients),
       'clients/expired': counters.sessionsExpired,
       'subscriptions/count': counters.subscriptions,
       'retained messages/count': retained,
@@ -78,7 +78,7 @@ export class SysValues {
   }
 
   /** Computes the loads. Each is a rate per minute, as an exponential moving average. */
-  #readLoads({ counters, traffic, uptimeMs }: SysFacts): Values {
+  #readLoads({ counters, traffic, uptimeMs }: SysSnapshot): Values {
     const { connected, refused, postponed, messagesIn, messagesOut } = counters;
     const totals = {
       connections: connected,
@@ -106,12 +106,12 @@ export class SysValues {
     return values;
   }
 
-  #readEmqx({ counters, traffic, uptimeMs, wallMs }: SysFacts): Values {
+  #readEmqx({ counters, traffic, uptimeMs, wallMs }: SysSnapshot): Values {
     const { clients: connections, sessions, subscriptions, retained, delayed } = counters;
     const stats = Object.entries({ connections, sessions, subscriptions, retained, delayed }).flatMap(
       ([name, count]): [string, number][] => [
         [`stats/${name}/count`, count],
-        [`stats/${name}/max`, this.#raise(name, count)],
+        [`stats/${name}/max`, this.#updateMax(name, count)],
       ],
     );
     return {
@@ -129,7 +129,7 @@ export class SysValues {
     };
   }
 
-  #raise(name: string, value: number): number {
+  #updateMax(name: string, value: number): number {
     const highest = Math.max(value, this.#highest.get(name) ?? 0);
     this.#highest.set(name, highest);
     return highest;

@@ -5,7 +5,7 @@ import type { DeviceInfo } from '../api.js';
 import { devicesContract } from '../operations.js';
 import { nameToRef } from '../directory/device-name.js';
 import { loadDevices } from './directory.js';
-import { askForLabels } from './follow-labels.js';
+import { ensureDirectory } from './follow-labels.js';
 import type { OrderedValues } from './machine/report-order.js';
 
 export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
@@ -14,7 +14,10 @@ export { findCapturedName, findStateName, stateTopic } from '../directory/device
 export { findGoodValues } from '../directory/good-values.js';
 
 /** Like `node.devices.get`, but rejects with `unavailable` while the device's entry may be on unreachable nodes. */
-export async function readWholeInfo(node: HostNode, name: string): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
+export async function readCompleteInfo(
+  node: HostNode,
+  name: string,
+): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
   const info = await (await loadDevices(node)).getWithDoubts(name);
   if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
@@ -28,7 +31,7 @@ export async function* eachSelected(
   scope: readonly string[],
   limit: number,
 ): AsyncGenerator<readonly DeviceInfo[]> {
-  await askForLabels(node);
+  await ensureDirectory(node);
   const client = node.rpc.client(devicesContract);
   for await (const { devices } of eachPage((after) => client.list({ scope, after, limit }))) yield devices;
 }

@@ -32,7 +32,7 @@ export interface DeviceServices {
 export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: 'services for devices' };
 
 /** Takes the services of this cluster, and returns the services that replace them. */
-export type AddAnswers = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
+export type OverrideServices = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
 
 /** Extension point at which an edge adds the services of its hub. */
-export const addedAnswers: ExtensionPoint<AddAnswers> = { name: 'answers of other clusters for devices' };
+export const serviceOverrides: ExtensionPoint<OverrideServices> = { name: 'answers of other clusters for devices' };

@@ -3,7 +3,7 @@ import type { Address } from '../../../base/address.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { LoginPass } from './login-pass.js';
-import type { ServiceAnswer, ServiceQuestion } from './service-questions.js';
+import type { DeviceServiceResponse, DeviceServiceRequest } from './service-questions.js';
 
 /**
  * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that it also runs in
@@ -81,7 +81,7 @@ export interface DeviceClient {
   /** How the client has subscribed to the topic of a command; `none` if it has not. Without this method, `send` decides. */
   findSubscription?(topic: string): 'plain' | 'shared' | 'none';
   /** On a broker, asynchronously passes retained messages to the gateway, as if this client had sent them. */
-  replayRetained?(wish: RetainedWish): void;
+  replayRetained?(query: RetainedWish): void;
   /** Takes back a message that still waits to be sent. Returns false if it is too late. */
   withdraw?(message: TransportMessage): boolean;
   /** Closes the connection. The client gets the reason if the transport can carry one. Idempotent. */
@@ -172,14 +172,14 @@ export interface DeviceClientHandlers {
    * The connection has ended. Called exactly once, as the last event. A will that is due is delivered before, as a
    * message.
    */
-  onClosed(end: ClientEnd): void;
+  onClosed(end: DisconnectReason): void;
 }
 
 /**
  * How a connection ended. `left`: the client disconnected normally. `lost`: the connection broke. `silent`: the client
  * sent nothing for too long. `protocol`: the client violated the protocol. All others: this side closed the connection.
  */
-export type ClientEnd = 'left' | 'lost' | 'silent' | 'protocol' | CloseReason;
+export type DisconnectReason = 'left' | 'lost' | 'silent' | 'protocol' | CloseReason;
 
 /** What happened to a device's message. `no-subscribers`: accepted, but nobody subscribes to it. `retry`: not accepted, send it again. */
 export type MessageOutcome =
@@ -366,7 +366,7 @@ export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'unreadable'; readonly why: string })
   | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
   | { readonly kind: 'send'; readonly message: TransportMessage }
-  | { readonly kind: 'more'; readonly needs?: DirectoryQuestion; readonly read: (facts?: DirectoryAnswer) => Decoded };
+  | { readonly kind: 'more'; readonly needs?: DirectoryQuestion; readonly read: (result?: DirectoryAnswer) => Decoded };
 
 /** A protocol's query to the directory, about a device that its client may speak for. */
 export interface DirectoryQuestion {
@@ -376,11 +376,11 @@ export interface DirectoryQuestion {
   /** The parent that makes the query. It gets no data unless the device's entry names it. */
   readonly via?: DeviceRef | undefined;
   /** A request to the other features of the cluster. */
-  readonly asks?: ServiceQuestion;
+  readonly asks?: DeviceServiceRequest;
 }
 
 /** The result of a `DirectoryQuestion`. */
-export interface DirectoryAnswer extends ServiceAnswer {
+export interface DirectoryAnswer extends DeviceServiceResponse {
   /** The product of each child, by its id. Unknown children are omitted. */
   readonly products?: ReadonlyMap<string, string>;
   readonly settings?: Readonly<Record<string, unknown>>;

@@ -3,8 +3,8 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { checkUsable } from '../../../host/running-node.js';
 import type { Devices, ReadDeviceHistory } from '../api.js';
-import type { NodeDevices, WantedParts } from '../directory/node-devices.js';
-import type { RunningWanted } from '../wanted/wanted-gate.js';
+import type { NodeDevices, DesiredStateParts } from '../directory/node-devices.js';
+import type { RunningDesiredState } from '../wanted/wanted-gate.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** The directory of a running node. */
@@ -20,7 +20,9 @@ export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices'
 export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
 
 /** Extension point that starts desired state, so that a cluster without desired values never loads that code. */
-export const wantedCode: ExtensionPoint<(parts: WantedParts) => RunningWanted> = { name: 'wanted state' };
+export const desiredStateExtension: ExtensionPoint<(parts: DesiredStateParts) => RunningDesiredState> = {
+  name: 'wanted state',
+};
 
 /** The API that programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {

@@ -20,7 +20,7 @@ export type { ValuesRequest } from '../directory/edge-values.js';
  * Runs on an edge: streams the states of its devices to the hub, and the latest values that the hub requests. An edge
  * without devices never loads the directory.
  */
-export async function tellHub(
+export async function sendStatesToHub(
   open: (states: AsyncIterable<unknown>) => AsyncIterable<true | ValuesRequest>,
   node: HostNode,
   rpc: RpcManager,
@@ -41,8 +41,8 @@ export async function tellHub(
   const devices = devicesOf(node);
   const requests = new PushQueue<ValuesRequest & { readonly arrivedMs: number }>();
   try {
-    for await (const answer of open(sendWithValues(devices.watch({ signal }), requests, devices, node.parts))) {
-      if (answer !== true) requests.push({ ...answer, arrivedMs: node.parts.clock.wallMs() });
+    for await (const response of open(sendWithValues(devices.watch({ signal }), requests, devices, node.parts))) {
+      if (response !== true) requests.push({ ...response, arrivedMs: node.parts.clock.wallMs() });
     }
   } finally {
     requests.clear();
@@ -54,7 +54,7 @@ export async function tellHub(
  * Runs on the hub: returns the handler for the state stream of an edge. Its first response, `true`, confirms that the
  * hub is listening. Later ones request latest values, which an edge of an earlier release ignores.
  */
-export function takeEdgeStates(
+export function receiveEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true | ValuesRequest> {
   const newest = new Map<string, unknown>();
@@ -70,7 +70,7 @@ export function takeEdgeStates(
         devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: edge.scope.prefix ?? '',
-          mayReportState: (device) => mayTell(edge, device) && admits(device),
+          mayReportState: (device) => mayReportState(edge, device) && admits(device),
           quota: edge.quotas.devicesMax === undefined ? undefined : holding,
           mayReport: (device) => edge.allows('edge-publish', reportTopic(device)),
           mayCommand: (topic) => edge.allows('answer', topic),
@@ -94,7 +94,7 @@ export function findCommandedDevice(edge: Principal, given: unknown, command: st
   const own = findName(given);
   if (own === undefined) return undefined;
   const [atEdge, atHub] = [nameToRef(own), toRefAtHub(edge.scope.prefix ?? '', own)];
-  const isAllowed = mayTell(edge, atEdge) && edge.allows('answer', commandTopic(atEdge, command));
+  const isAllowed = mayReportState(edge, atEdge) && edge.allows('answer', commandTopic(atEdge, command));
   return isAllowed && findName(atHub) !== undefined ? atHub : undefined;
 }
 
@@ -102,7 +102,7 @@ export function findCommandedDevice(edge: Principal, given: unknown, command: st
  * An edge may report the state of a device if it may publish its `online` topic. Devices of tenants are excluded,
  * because the tenants of an edge are not those of its hub.
  */
-function mayTell(edge: Principal, device: DeviceRef): boolean {
+function mayReportState(edge: Principal, device: DeviceRef): boolean {
   return findTenant(device.product) === undefined && edge.allows('edge-publish', onlineTopic(device));
 }
 
@@ -110,7 +110,7 @@ function mayTell(edge: Principal, device: DeviceRef): boolean {
  * Estimated memory per device while its edge is connected. The device's record in the directory lasts longer, and is
  * counted separately.
  */
-const toldDeviceBytes = 1024;
+const edgeDeviceBytes = 1024;
 
 /** Counts each device of an edge once. Returns false for a new one while the heap guard refuses the edge, which the guard reports. */
 function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
@@ -124,7 +124,7 @@ function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
       return false;
     }
     known.add(name);
-    holding.add('devices', 0, toldDeviceBytes);
+    holding.add('devices', 0, edgeDeviceBytes);
     holding.chargeLeftover(name, heapCosts.record);
     return true;
   };

@@ -34,7 +34,7 @@ export function knowsLabels(node: HostNode): boolean {
 /**
  * Starts the directory if no node runs it. The directory starts only on first use, although it may have stored labels.
  */
-export async function askForLabels(node: HostNode): Promise<void> {
+export async function ensureDirectory(node: HostNode): Promise<void> {
   if (hostOf(node).clusterParts.rpc.instances(devicesContract).length === 0) await loadDevices(node);
 }
 
@@ -57,7 +57,7 @@ class LabelFollower {
    * The devices that had an event since the current read began. The read must not overwrite them. Undefined while no
    * read runs.
    */
-  #newer: Set<string> | undefined;
+  #changedDuringRead: Set<string> | undefined;
 
   constructor(node: HostNode) {
     const { access } = node.parts;
@@ -86,7 +86,7 @@ class LabelFollower {
     const { bus, rpc } = hostOf(this.#node).clusterParts;
     for (const stop of this.#stops.splice(0)) stop();
     this.#selectors = selectors;
-    this.#newer = undefined;
+    this.#changedDuringRead = undefined;
     this.isRead = selectors.length === 0;
     if (selectors.length === 0) return;
     const read = (): void => {
@@ -110,32 +110,32 @@ class LabelFollower {
     const known = this.#node.parts.access.labels;
     if (this.#selectors.some((selector) => selects(selector, device, labels))) known.set(device, labels);
     else known.delete(device);
-    this.#newer?.add(device);
+    this.#changedDuringRead?.add(device);
   }
 
   async #read(): Promise<void> {
-    const newer = new Set<string>();
-    this.#newer = newer;
+    const changed = new Set<string>();
+    this.#changedDuringRead = changed;
     try {
-      await this.#readExcept(newer);
+      await this.#readExcept(changed);
     } finally {
-      if (this.#newer === newer) this.#newer = undefined;
+      if (this.#changedDuringRead === changed) this.#changedDuringRead = undefined;
     }
   }
 
-  async #readExcept(newer: ReadonlySet<string>): Promise<void> {
+  async #readExcept(changed: ReadonlySet<string>): Promise<void> {
     const { parts } = this.#node;
     const { rpc } = hostOf(this.#node).clusterParts;
     if (rpc.instances(devicesContract).length === 0) return;
     const client = rpc.client(devicesContract);
     const found = new Map<string, Labels>();
     for await (const { devices } of eachPage((after) => client.list({ scope: this.#selectors, after, limit: 1000 }))) {
-      if (this.#newer !== newer) return;
+      if (this.#changedDuringRead !== changed) return;
       for (const { device, labels = {} } of devices) found.set(device, labels);
     }
     const known = parts.access.labels;
-    for (const device of known.keys()) if (!found.has(device) && !newer.has(device)) known.delete(device);
-    for (const [device, labels] of found) if (!newer.has(device)) known.set(device, labels);
+    for (const device of known.keys()) if (!found.has(device) && !changed.has(device)) known.delete(device);
+    for (const [device, labels] of found) if (!changed.has(device)) known.set(device, labels);
     this.isRead = true;
   }
 }

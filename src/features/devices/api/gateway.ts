@@ -81,14 +81,19 @@ export class GatewayOnNode implements NodeGateway {
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   /** Unregisters the hook that stops this gateway when the node stops. */
-  #forget: Unlisten | undefined;
-  readonly #show: ((local: Address) => Unlisten) | undefined;
-  #hide: Unlisten | undefined;
+  #removeStopHook: Unlisten | undefined;
+  readonly #publishAddress: ((local: Address) => Unlisten) | undefined;
+  #unpublishAddress: Unlisten | undefined;
   #unwatch: Unlisten | undefined;
 
-  /** @param show - Publishes the listening address to operators, until the function that it returns is called. */
-  constructor(node: HostNode, options: NodeGatewayOptions, listen?: Address, show?: (local: Address) => Unlisten) {
-    this.#show = show;
+  /** @param publishAddress - Publishes the listening address to operators, until the function that it returns is called. */
+  constructor(
+    node: HostNode,
+    options: NodeGatewayOptions,
+    listen?: Address,
+    publishAddress?: (local: Address) => Unlisten,
+  ) {
+    this.#publishAddress = publishAddress;
     this.#node = toBuiltInNode(node);
     this.#options = options;
     this.#listen = typeof options.component === 'function' ? listen : options.component.local;
@@ -116,15 +121,15 @@ export class GatewayOnNode implements NodeGateway {
 
   async #start(): Promise<void> {
     checkRunning(this.#node);
-    this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
+    this.#removeStopHook = this.#node.parts.onStop('gateway', () => this.stop());
     try {
       await this.#node.startup.whenReady();
       this.#open = await openGateway(this.#node, this.#options);
       // Register the stop hook again, so that the node stops the gateway before the rules whose start it has waited
       // for.
       if (this.#node.state === 'running') {
-        this.#forget();
-        this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
+        this.#removeStopHook();
+        this.#removeStopHook = this.#node.parts.onStop('gateway', () => this.stop());
       }
       // The gateway may have been stopped while its modules were loading.
       if (this.#stopping !== undefined) return;
@@ -133,9 +138,9 @@ export class GatewayOnNode implements NodeGateway {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
       });
       await this.#open.start();
-      this.#hide = this.#show?.(this.#open.component.local);
+      this.#unpublishAddress = this.#publishAddress?.(this.#open.component.local);
     } catch (error) {
-      this.#forget();
+      this.#removeStopHook();
       this.#unwatch?.();
       throw error;
     }
@@ -144,9 +149,9 @@ export class GatewayOnNode implements NodeGateway {
   async #stop(): Promise<void> {
     // A failed start is ignored here, because the caller of `start` has received the error.
     await Promise.allSettled([this.#starting]);
-    this.#forget?.();
+    this.#removeStopHook?.();
     this.#unwatch?.();
-    this.#hide?.();
+    this.#unpublishAddress?.();
     await this.#open?.stop();
   }
 }
@@ -168,7 +173,7 @@ export async function openGateway(
   payerOf?: (user: string) => Payer,
 ): Promise<OpenGateway> {
   checkMayAcknowledge(node);
-  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { answersOf }] = await Promise.all([
+  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { requestHandlersOf }] = await Promise.all([
     import('../gateway/device-gateway.js'),
     import('../gateway/json-protocol.js'),
     import('../session/session-table.js'),
@@ -184,7 +189,7 @@ export async function openGateway(
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(claimed)
       : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(claimed), {
-          isRight: (answer) => (answer === 'unavailable' ? undefined : answer === 'admitted'),
+          isRight: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
           held: () => 'unavailable' as const,
         }));
     return verdict === 'admitted' ? undefined : verdict;
@@ -205,7 +210,7 @@ export async function openGateway(
       logger,
       host: devices.host,
       login,
-      ...answersOf(node, devices),
+      ...requestHandlersOf(node, devices),
       revocations: deviceRevocationsOf(node),
       products: productsOf(node),
       notes: historyNotesOf(node),
@@ -222,7 +227,7 @@ export async function openGateway(
     gateway,
     start: async () => {
       await gateway.start();
-      metrics = showGateway(parts, component, gateway);
+      metrics = exportGatewayMetrics(parts, component, gateway);
     },
     stop: async () => {
       await gateway.stop();
@@ -231,7 +236,7 @@ export async function openGateway(
   };
 }
 
-function showGateway(parts: HostParts, component: NetworkComponent, gateway: DeviceGateway): CounterMetrics {
+function exportGatewayMetrics(parts: HostParts, component: NetworkComponent, gateway: DeviceGateway): CounterMetrics {
   const labels = { transport: component.kind, address: addressToText(component.local) };
   return new CounterMetrics(parts, () => {
     const { counters, network } = gateway.stats();

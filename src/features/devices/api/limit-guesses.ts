@@ -6,7 +6,7 @@ import type { Authenticate, ConnectAttempt } from './device.js';
  * Refusal of a throttled login. The reason is `unavailable`, so that the client retries later and does not conclude
  * that its secret is wrong. Only an expired token gets `bad-credentials`.
  */
-export interface Held {
+export interface ThrottledLogin {
   readonly kind: 'refused';
   readonly reason: 'unavailable' | 'bad-credentials';
 }
@@ -15,20 +15,20 @@ export interface Held {
  * Runs a login check under the node's limit on wrong secrets. A result that is neither an admission nor a refusal of
  * the credentials counts as neither success nor failure.
  */
-export function guardLogin<Answer>(
+export function guardLogin<Result>(
   guesses: GuessLimit,
   way: LoginAttempt['way'],
   attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'isClientName'>,
-  check: () => Answer | Promise<Answer>,
-): Promise<Answer | Held> {
+  check: () => Result | Promise<Result>,
+): Promise<Result | ThrottledLogin> {
   // By default failures are also counted per client id, because a login may look up the secret by client id and accept
   // any user name.
   const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
   // A transport without client ids passes the user name or the remote address instead.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
   const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
-  return guesses.guard<Answer | Held>(login, check, {
-    isRight,
+  return guesses.guard<Result | ThrottledLogin>(login, check, {
+    isRight: isSecretCorrect,
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
   });
 }
@@ -41,8 +41,8 @@ export function limitGuesses(guesses: GuessLimit, way: LoginAttempt['way'], auth
       : guardLogin(guesses, way, attempt, () => authenticate(attempt));
 }
 
-function isRight(answer: unknown): boolean | undefined {
-  if (readField(answer, 'kind') === 'admitted') return true;
-  const reason = readField(answer, 'reason');
+function isSecretCorrect(result: unknown): boolean | undefined {
+  if (readField(result, 'kind') === 'admitted') return true;
+  const reason = readField(result, 'reason');
   return reason === 'bad-credentials' || reason === 'not-authorized' ? false : undefined;
 }

@@ -2,7 +2,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import { readProductInSlices } from '../models/read-product.js';
-import { placeError } from '../products/yaml-documents.js';
+import { locateError } from '../products/yaml-documents.js';
 import type { ProductModel } from './product.js';
 
 /** Parses the resource document of a product. Throws if it is invalid. */
@@ -23,7 +23,7 @@ export function* readProductDocument({
       tenant === undefined ? undefined : {},
     );
   } catch (error) {
-    throw placeError(source, [], error);
+    throw locateError(source, [], error);
   }
   // A provisioning request by key does not name a tenant. Only drafts are rejected: a stored product still starts,
   // because its other fields work.

@@ -33,13 +33,13 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   const isFree = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
   let offered: readonly TopicOwner[] | undefined;
-  const stopLooking = every(node.parts.clock, announcedMs, () => {
+  const stopPolling = every(node.parts.clock, announcePollIntervalMs, () => {
     if (offered === listAnnounced()) return;
     offered = listAnnounced();
     offer.replace([...owners, ...offered.filter(isFree)]);
   });
   return () => {
-    stopLooking();
+    stopPolling();
     offer.end();
   };
 }
@@ -68,13 +68,13 @@ const contract = defineService('scalebus.device-topics', {
 });
 
 /** Fallback while the topics of some node cannot be fetched: any topic may belong to any device. */
-const unread = [new TopicOwners([{ topic: '#', device: '*' }])];
+const fallbackTopics = [new TopicOwners([{ topic: '#', device: '*' }])];
 const retryMs = 2000;
 /**
  * Poll interval for topics that devices announce. Each change sends all topics of a broker to every node, so
  * announcements are batched.
  */
-const announcedMs = 500;
+const announcePollIntervalMs = 500;
 
 class TopicFollower {
   /** Resolves when the brokers that were already running have responded or failed to respond. */
@@ -163,7 +163,7 @@ class TopicFollower {
 
   #apply(): void {
     const isUnread = [...this.#failed].some((id) => !this.#known.has(id));
-    this.#node.parts.access.topics.set([...[...this.#known.values()].flat(), ...(isUnread ? unread : [])]);
+    this.#node.parts.access.topics.set([...[...this.#known.values()].flat(), ...(isUnread ? fallbackTopics : [])]);
   }
 }
 

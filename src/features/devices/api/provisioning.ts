@@ -44,8 +44,8 @@ export function withProvisioning(
       : authenticate(attempt));
     // Distinct reasons would reveal to an unauthenticated client which ids exist, and which can still be provisioned
     // with the product's secret.
-    const isTelling = admission.kind === 'refused' && admission.reason === 'not-authorized';
-    return isTelling ? { kind: 'refused', reason: 'bad-credentials' } : admission;
+    const leaksDeviceId = admission.kind === 'refused' && admission.reason === 'not-authorized';
+    return leaksDeviceId ? { kind: 'refused', reason: 'bad-credentials' } : admission;
   };
 }
 

@@ -11,11 +11,11 @@ export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authe
   const revocations = deviceRevocationsOf(node);
   const mayRenew = isHook(node, authenticate);
   return async (attempt) => {
-    const begun = revocations.count;
+    const countAtStart = revocations.count;
     const admission = await authenticate(attempt);
     const user = readField(admission, 'user') ?? attempt.user;
     if (typeof user !== 'string' || readField(admission, 'kind') !== 'admitted') return admission;
-    const since = mayRenew ? revocations.afterHook(user, begun) : begun;
+    const since = mayRenew ? revocations.afterHook(user, countAtStart) : countAtStart;
     const secretSinceMs = admission.kind === 'admitted' ? admission.pass?.secretSinceMs : undefined;
     return revocations.find(user, since, secretSinceMs) === undefined
       ? admission

@@ -1,5 +1,5 @@
 /** Requests that a protocol can make on behalf of a device, in addition to directory lookups. */
-export type ServiceQuestion =
+export type DeviceServiceRequest =
   /**
    * `wanted` fetches the desired state, and `firmware` the pending update. `attributes` fetches the settings, the
    * latest values, and both of these if they can be read.
@@ -28,11 +28,11 @@ export type ServiceQuestion =
       readonly version?: string;
     };
 
-/** The response to a `ServiceQuestion`. */
-export interface ServiceAnswer {
+/** The response to a `DeviceServiceRequest`. */
+export interface DeviceServiceResponse {
   readonly wanted?: { readonly version: number; readonly values: Readonly<Record<string, unknown>> } | undefined;
   /** The pending firmware update. */
-  readonly firmware?: FirmwareFacts | undefined;
+  readonly firmware?: FirmwareMetadata | undefined;
   readonly part?: { readonly bytes: Uint8Array; readonly offset: number; readonly fileBytes: number };
   /** The newly issued secret, keyed by its name. */
   readonly issued?: Readonly<Record<string, string>>;
@@ -43,7 +43,7 @@ export interface ServiceAnswer {
 }
 
 /** The fields of a `FirmwareOrder` that protocols read. */
-export interface FirmwareFacts {
+export interface FirmwareMetadata {
   readonly title: string;
   readonly version: string;
   readonly size: number;

@@ -7,7 +7,7 @@ import { onGrid } from '../../../base/time/grid.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { readinessOf } from '../../../host/readiness.js';
-import { returnMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
+import { reconnectGraceMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
 
 /**
  * Tracks when the cluster was listening for devices, so that its own downtime does not count against timers that wait
@@ -57,7 +57,7 @@ const stallMs = 10_000;
 const gatewayAwaitedMs = 3_600_000;
 /** A gateway that restarts within this time causes no warning. */
 const restartMs = 60_000;
-const noGatewayText =
+const noGatewayMessage =
   'no node listens for devices any more, so their timeouts and alarms wait for up to an hour: start the broker or the listener again';
 
 /**
@@ -68,15 +68,15 @@ const noGatewayText =
  */
 class NodeUptime implements Uptime {
   readonly #host: FeatureHost;
-  readonly #faults: WarningLog;
-  readonly #known: UptimeSpans;
+  readonly #errorLog: WarningLog;
+  readonly #uptimeSpans: UptimeSpans;
   readonly #overloadChecks = new Set<() => boolean>();
   #offer: { readonly id: string; stop(): void } | undefined;
   /**
    * Nodes whose spans were requested since the last outage. A node is removed if its request fails, so that it is
    * retried.
    */
-  #asked: ReadonlySet<string> = new Set();
+  #queriedNodes: ReadonlySet<string> = new Set();
   #openCalls = 0;
   #gatewayCount = 0;
   #gatewaySeenAt = -Infinity;
@@ -89,9 +89,9 @@ class NodeUptime implements Uptime {
   constructor(host: FeatureHost) {
     const { clock, logger } = host.parts;
     this.#host = host;
-    this.#faults = new WarningLog(clock, logger);
+    this.#errorLog = new WarningLog(clock, logger);
     this.#updatedAt = clock.now();
-    this.#known = new UptimeSpans(this.#updatedAt);
+    this.#uptimeSpans = new UptimeSpans(this.#updatedAt);
     this.#load();
     this.#update();
     const stopTicks = onGrid(clock, tickMs, () => this.#update());
@@ -122,17 +122,17 @@ class NodeUptime implements Uptime {
     // After a stall, device timers can fire before the next tick.
     if (now - this.#updatedAt > stallMs) this.#update();
     const dueAt = now - overdueMs;
-    const endAt = this.#known.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
-    const lacksGateway = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
-    if (lacksGateway && endAt > now) this.#faults.warn(noGatewayText, '', {});
+    const endAt = this.#uptimeSpans.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
+    const isGatewayMissing = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
+    if (isGatewayMissing && endAt > now) this.#errorLog.warn(noGatewayMessage, '', {});
     // During an outage or a pending request, check again soon: a peer may still report that it was listening.
-    const lookMs = this.#isUp && this.#openCalls === 0 ? Infinity : returnMs;
-    return Math.ceil(Math.min(endAt, now + lookMs) - dueAt);
+    const recheckMs = this.#isUp && this.#openCalls === 0 ? Infinity : reconnectGraceMs;
+    return Math.ceil(Math.min(endAt, now + recheckMs) - dueAt);
   }
 
   awaitsDevices(): boolean {
-    const upAt = this.#known.spans.at(-1)?.[0] ?? 0;
-    const backAt = this.#known.findEndMs(upAt, upAt + returnMs, this.#updatedAt, true);
+    const upAt = this.#uptimeSpans.spans.at(-1)?.[0] ?? 0;
+    const backAt = this.#uptimeSpans.findEndMs(upAt, upAt + reconnectGraceMs, this.#updatedAt, true);
     return !this.#isUp || this.#host.parts.clock.now() < backAt;
   }
 
@@ -143,17 +143,18 @@ class NodeUptime implements Uptime {
     const offers = clusterParts.rpc.instances(contract);
     const gateways = offers.filter(({ id }) => id.startsWith('gateway'));
     const hasStalled = now - this.#updatedAt > stallMs;
-    const asked = this.#isUp && !hasStalled ? this.#asked : undefined;
+    const queriedNodes = this.#isUp && !hasStalled ? this.#queriedNodes : undefined;
     if (gateways.length > 0) this.#gatewaySeenAt = now;
     const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : offers;
     this.#isUp = listening.length > 0;
     if (this.#isUp) {
       const fromAt = hasStalled ? now : this.#updatedAt;
-      this.#known.add([[fromAt, now]]);
+      this.#uptimeSpans.add([[fromAt, now]]);
       // The span extends beyond the next tick. Otherwise a timer could expire between two ticks.
-      if (listening.every(({ id }) => id.endsWith('-busy'))) this.#known.addQueue([fromAt, now + 2 * tickMs]);
-      this.#asked = new Set(offers.map(({ node }) => node));
-      for (const node of this.#asked) if (node !== name && asked?.has(node) !== true) void this.#ask(node);
+      if (listening.every(({ id }) => id.endsWith('-busy'))) this.#uptimeSpans.addQueue([fromAt, now + 2 * tickMs]);
+      this.#queriedNodes = new Set(offers.map(({ node }) => node));
+      for (const node of this.#queriedNodes)
+        if (node !== name && queriedNodes?.has(node) !== true) void this.#fetchSpans(node);
     }
     this.#updatedAt = now;
     if (now >= this.#saveAt) this.#save();
@@ -174,20 +175,20 @@ class NodeUptime implements Uptime {
   #register(id: string): void {
     const read = (): readonly Span[] => {
       this.#update();
-      return shift(this.#known.spans, -this.#updatedAt);
+      return shift(this.#uptimeSpans.spans, -this.#updatedAt);
     };
     const registration = this.#host.rpc.register(contract, { read }, { id });
     this.#offer = { id, stop: () => registration.stop() };
   }
 
-  async #ask(node: string): Promise<void> {
+  async #fetchSpans(node: string): Promise<void> {
     const { rpc, parts } = this.#host;
     this.#openCalls += 1;
     try {
       const spans = await outsideCalls(() => rpc.client(contract).read(undefined, { node, timeoutMs: 5000 }));
-      this.#known.add(shift(spans, parts.clock.now()));
+      this.#uptimeSpans.add(shift(spans, parts.clock.now()));
     } catch (error) {
-      this.#asked = new Set([...this.#asked].filter((one) => one !== node));
+      this.#queriedNodes = new Set([...this.#queriedNodes].filter((one) => one !== node));
       parts.logger.debug('a node has not told its uptime, and is asked again', { peer: node, error });
     }
     this.#openCalls -= 1;
@@ -202,21 +203,21 @@ class NodeUptime implements Uptime {
     try {
       const spans = shift(JSON.parse(bytesToText(bytes)), this.#updatedAt - parts.clock.wallMs());
       // Drop spans in the future, because the clock may have been set back.
-      this.#known.add(spans.filter(([fromMs, toMs]) => fromMs <= toMs && toMs <= this.#updatedAt));
+      this.#uptimeSpans.add(spans.filter(([fromMs, toMs]) => fromMs <= toMs && toMs <= this.#updatedAt));
     } catch (error) {
-      this.#faults.warn('the stored uptime cannot be read, so devices get only 30 s to return', '', { error });
+      this.#errorLog.warn('the stored uptime cannot be read, so devices get only 30 s to return', '', { error });
     }
   }
 
   #save(): void {
     const { storage, parts } = this.#host;
     const now = parts.clock.now();
-    const spans = shift(this.#known.spans, parts.clock.wallMs() - now).map((span) => span.map(Math.floor));
+    const spans = shift(this.#uptimeSpans.spans, parts.clock.wallMs() - now).map((span) => span.map(Math.floor));
     this.#saveAt = now + saveMs;
     try {
       storage?.state.write([{ table, key, value: textToBytes(JSON.stringify(spans)) }], 'exempt');
     } catch (error) {
-      this.#faults.warn('the uptime was not stored, so a restart may raise offline alarms: check the disk', '', {
+      this.#errorLog.warn('the uptime was not stored, so a restart may raise offline alarms: check the disk', '', {
         error,
       });
     }

@@ -2,7 +2,7 @@
 export const restTitle = 'more (json)';
 
 /** Title suffix of a setting column whose cells are JSON. */
-export const jsonMark = ' (json)';
+export const jsonSuffix = ' (json)';
 
 /** Returns the title without its `(json)` suffix, in any spelling, or `undefined` if it has no such suffix. */
 export function findJsonName(title: string): string | undefined {

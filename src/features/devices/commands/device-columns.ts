@@ -55,7 +55,7 @@ const aliases: readonly (readonly [Column['field'], readonly string[]])[] = [
 ];
 
 /** Ambiguous titles, which identify the product column only if the command does not specify a product. */
-const vagueProducts: ReadonlySet<string> = new Set(['deviceprofile', 'devicetype', 'type', 'model']);
+const ambiguousProductTitles: ReadonlySet<string> = new Set(['deviceprofile', 'devicetype', 'type', 'model']);
 
 const passwordTitles: ReadonlySet<string> = new Set([
   'password',
@@ -84,7 +84,7 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
       .toLowerCase()
       .replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''),
   );
-  const usable = hasProduct ? words.filter((word) => !vagueProducts.has(word)) : words;
+  const usable = hasProduct ? words.filter((word) => !ambiguousProductTitles.has(word)) : words;
   const fields = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
   return titles.map((title, index): Column => {
     const word = words[index] ?? '';

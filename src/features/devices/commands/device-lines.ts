@@ -18,7 +18,7 @@ const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown:
 /** Formats the status of a device as one line for the terminal. */
 export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width = 0): string {
   const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled, wanted, refused } = status;
-  const facts = Object.entries({
+  const details = Object.entries({
     since: sinceMs === undefined ? undefined : timeToText(sinceMs),
     on: node,
     via,
@@ -29,7 +29,7 @@ export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width =
   const displayName = findDisplayName(labels);
   const words = [
     ...(displayName === undefined ? [] : [`"${displayName}"`]),
-    ...facts.filter(([, value]) => value !== undefined).map((fact) => fact.join(' ')),
+    ...details.filter(([, value]) => value !== undefined).map((detail) => detail.join(' ')),
     ...listOtherLabels(labels).map((label) => label.join('=')),
     ...(disabled === true ? ['disabled'] : []),
     ...(refused === undefined ? [] : [`refused ${timeToText(refused.timeMs)}: ${refused.why}`]),
@@ -61,7 +61,7 @@ export function infoToLines(
 }
 
 /** Formats the desired values of one target. */
-export function wishToLine({ target, values, options }: WantedValues): string {
+export function desiredValuesToLine({ target, values, options }: WantedValues): string {
   return escapeControls(`${target}  ${toJson(values)}${options === undefined ? '' : `  ${toJson(options)}`}`);
 }
 

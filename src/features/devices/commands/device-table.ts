@@ -3,7 +3,7 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import { isLongInteger } from '../../../base/parse-json.js';
 import type { ExportedDevice } from '../api.js';
 import { nameToRef } from '../directory/device-name.js';
-import { isRounded, jsonMark, protectCell, restTitle } from './device-cells.js';
+import { isRounded, jsonSuffix, protectCell, restTitle } from './device-cells.js';
 import { findColumns } from './device-columns.js';
 
 /** Maximum number of label columns, and of setting columns. Further names go into the last column, as JSON. */
@@ -33,7 +33,7 @@ export class DeviceTable {
 
   header(): string {
     const labels = Array.from(this.#labels, (name) => `label.${name}`);
-    const settings = Array.from(this.#settings, ([name, isJson]) => `setting.${name}${isJson ? jsonMark : ''}`);
+    const settings = Array.from(this.#settings, ([name, isJson]) => `setting.${name}${isJson ? jsonSuffix : ''}`);
     return toLine(['product', 'id', 'parent', 'disabled', ...labels, ...settings, restTitle]);
   }
 
@@ -102,8 +102,8 @@ function split<Value>(
  * Joins cells into a CSV line. Cells with semicolons are quoted too, because spreadsheets in many locales split at
  * them.
  */
-function toLine(texts: readonly string[]): string {
-  return texts
+function toLine(cells: readonly string[]): string {
+  return cells
     .map(protectCell)
     .map((cell) => (/[",;]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell))
     .join(',');

@@ -9,7 +9,7 @@ import { createProgress } from '../../../host/commands/progress.js';
 import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import type { ProductModel } from '../api/product.js';
-import { fullText } from '../directory/registrations.js';
+import { tenantFullMessage } from '../directory/registrations.js';
 import { columnsToText } from './device-columns.js';
 import {
   type DeviceFile,
@@ -18,7 +18,7 @@ import {
   hasDeviceHeader,
   readDeviceFile,
 } from './read-device-file.js';
-import { StrayTexts } from './setting-cells.js';
+import { SettingTypoDetector } from './setting-cells.js';
 
 /** Flags of `scalebus device import`, and the products of the cluster. */
 export interface ImportFlags {
@@ -30,17 +30,17 @@ export interface ImportFlags {
 
 type Result = DevicePutTrial['result'];
 type Counts = Record<Result | 'bad', number>;
-type Put<Answer> = (row: { device: string; entry: DeviceEntry }) => Promise<Answer>;
-type Settled<Answer> = { readonly line: number; readonly device?: string } & (
-  | { readonly answer: Answer }
+type Put<PutResult> = (row: { device: string; entry: DeviceEntry }) => Promise<PutResult>;
+type Settled<PutResult> = { readonly line: number; readonly device?: string } & (
+  | { readonly answer: PutResult }
   | { readonly error: ClusterError }
 );
 
-const rowsAtOnce = 128;
+const rowsPerBatch = 128;
 /** Errors that affect only their own row, so the import continues. */
-const rowFaults: ReadonlySet<ErrorCode> = new Set(['invalid-value', 'too-large']);
+const rowErrorCodes: ReadonlySet<ErrorCode> = new Set(['invalid-value', 'too-large']);
 /** Errors that abort an import. A dry run reports each of them and continues. */
-const refusals: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded']);
+const abortingErrorCodes: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded']);
 
 /** Reads a file of devices. Rejects with `invalid-value` and a message that names the file. */
 export function openDeviceFile(path: string, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
@@ -72,7 +72,7 @@ export async function importDevices(
     if ('answer' in row) counts[row.answer] += 1;
     else {
       const text = `${path}:${row.line}: ${withoutCode(row.error.message)}`;
-      if (!rowFaults.has(row.error.code)) {
+      if (!rowErrorCodes.has(row.error.code)) {
         throw new ClusterError(row.error.code, `${text}; import the file again`, { cause: row.error });
       }
       counts.bad += 1;
@@ -85,11 +85,11 @@ export async function importDevices(
 }
 
 /** Dry run: prints each row that an import would add, change or refuse. Rejects if it would refuse any. */
-export async function tryImport(
+export async function dryRunImport(
   work: CommandRuntime,
   path: string,
   flags: ImportFlags,
-  ask: Put<DevicePutTrial>,
+  dryRunPut: Put<DevicePutTrial>,
 ): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   const refuse = ({ line, device }: Settled<unknown>, why: string): void => {
@@ -99,15 +99,15 @@ export async function tryImport(
   // Counts added devices per tenant. A tenant's own account omits the tenant from device names, so its key is
   // `undefined`.
   const addedByTenant = new Map<string | undefined, number>();
-  for await (const row of putRows(work, path, flags, ask)) {
+  for await (const row of putRows(work, path, flags, dryRunPut)) {
     const tenant = findTenant(row.device ?? '');
     const added = addedByTenant.get(tenant) ?? 0;
     if ('error' in row) {
       const { code, message } = row.error;
-      if (!rowFaults.has(code) && !refusals.has(code)) throw row.error;
-      refuse(row, withoutCode(message) + (refusals.has(code) ? '; this would end the import' : ''));
+      if (!rowErrorCodes.has(code) && !abortingErrorCodes.has(code)) throw row.error;
+      refuse(row, withoutCode(message) + (abortingErrorCodes.has(code) ? '; this would end the import' : ''));
     } else if (added >= (row.answer.room ?? Infinity)) {
-      refuse(row, `the device is not added: ${fullText}; this would end the import`);
+      refuse(row, `the device is not added: ${tenantFullMessage}; this would end the import`);
     } else {
       const { line, device = '', answer } = row;
       const { result, changes } = answer;
@@ -123,12 +123,12 @@ export async function tryImport(
 }
 
 /** Sends the rows in concurrent batches, and yields their results in file order. */
-async function* putRows<Answer>(
+async function* putRows<PutResult>(
   { terminal }: CommandRuntime,
   path: string,
   flags: ImportFlags,
-  put: Put<Answer>,
-): AsyncGenerator<Settled<Answer>> {
+  put: Put<PutResult>,
+): AsyncGenerator<Settled<PutResult>> {
   const { products = [] } = flags;
   const { columns, delimiter, rows, notes } = await openDeviceFile(path, flags);
   if (columns.length > 0) terminal.note(`columns: ${columnsToText(columns)}`);
@@ -136,11 +136,11 @@ async function* putRows<Answer>(
     for (const note of notes.splice(0)) terminal.note(escapeControls(`${path}: ${note}`));
   };
   printNotes();
-  const strays = new StrayTexts(products, delimiter);
+  const strays = new SettingTypoDetector(products, delimiter);
   const spellings = new Spellings();
   for (const { name } of products) spellings.add('product', name);
   const noteProgress = createProgress(terminal);
-  const settle = async (row: DeviceRow): Promise<Settled<Answer>> => {
+  const settle = async (row: DeviceRow): Promise<Settled<PutResult>> => {
     if ('fault' in row) return { line: row.line, error: new ClusterError('invalid-value', row.fault) };
     const { line, device, entry } = row;
     for (const [what, text] of Object.entries({ ...entry.labels, product: device.slice(0, device.indexOf('/')) })) {
@@ -156,7 +156,7 @@ async function* putRows<Answer>(
   };
   const batch: DeviceRow[] = [];
   for await (const row of rows) {
-    if (batch.push(row) < rowsAtOnce) continue;
+    if (batch.push(row) < rowsPerBatch) continue;
     yield* await Promise.all(batch.splice(0).map(settle));
     noteProgress(() => `${path}: at line ${row.line}`);
   }

@@ -7,7 +7,7 @@ import { importModule } from '../../../host/commands/import-module.js';
 /** Combines the built-in protocols, profiles and modules named on a command line into one protocol. */
 export async function loadProtocols(
   given: readonly ProtocolSource[],
-  warn?: (doubt: string) => void,
+  warn?: (warning: string) => void,
 ): Promise<DeviceProtocol> {
   const sources = given.map(async (source) => {
     if (typeof source !== 'string' || !isModuleName(source)) return source;

@@ -6,7 +6,7 @@ import { flag, json, optional, repeated, required } from '../../../host/operatio
 import { defineOperation } from '../../../host/operations/operation.js';
 
 const loadProfiles = async (): Promise<ReadonlyMap<string, string>> =>
-  (await import('../profiles/ready-profiles.js')).readyProfiles;
+  (await import('../profiles/ready-profiles.js')).builtInProfiles;
 
 /** CLI and HTTP operations for protocols and products. They do not need the device directory. */
 export const protocolOperations = [
@@ -68,7 +68,7 @@ export const protocolOperations = [
         await import('../products/product-files.js'),
         await import('yaml'),
       ];
-      const models = await readProductFiles([file], (doubt) => terminal.note(doubt));
+      const models = await readProductFiles([file], (warning) => terminal.note(warning));
       const documents = models.map((model) => stringify({ kind: 'product', ...model }));
       terminal.line(documents.join('---\n').trimEnd());
     },

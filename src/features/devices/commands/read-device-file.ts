@@ -70,7 +70,7 @@ const noJsonRow = /^\s*(?:$|#|\/\/)/;
 const unitCell = /^(?:-|%|°[CF]?|[kMm]?(?:Wh?|V|A|Pa|bar|g|m|s|l)|min|h|ppm|m³|[([].*[)\]])$/;
 /** Matches a cell in a row of totals, such as `1,218.25` or `3 devices`. */
 const sumCell = /^[-\p{Sc}\d.,'\s]+(?:(?<=\s)\S+)?$/u;
-const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
+const lenientCsvOptions = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
 
 /**
  * Reads devices from CSV or JSON lines. Cells stay strings, unless their title marks them as JSON. Throws
@@ -96,8 +96,10 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
     const { name, settings } = model;
     if (settings !== undefined) typed.set(name, { settings, columns: withSettings(header.columns, model) });
   }
-  const meant = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
-  const columns = header.columns.map((one, at) => meant.find((own) => own[at]?.field === 'setting')?.[at] ?? one);
+  const candidateColumns = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
+  const columns = header.columns.map(
+    (one, at) => candidateColumns.find((own) => own[at]?.field === 'setting')?.[at] ?? one,
+  );
   const formats = new SettingFormats(exact === undefined ? { delimiter: header.delimiter } : { exact });
   const table: Table = { ...header, product, typed, formats, notes: [] };
   return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
@@ -207,8 +209,8 @@ function findSkipped(header: Header, cells: readonly string[], count: number): s
   return id === '' || id.split(' ')[0] === String(count) ? 'totals' : undefined;
 }
 
-function cellOf({ columns }: Header, cells: readonly string[], wanted: Column['field']): string {
-  return cells[columns.findIndex(({ field }) => field === wanted)] ?? '';
+function cellOf({ columns }: Header, cells: readonly string[], requestedField: Column['field']): string {
+  return cells[columns.findIndex(({ field }) => field === requestedField)] ?? '';
 }
 
 /**
@@ -225,7 +227,12 @@ function readChunk(
     const records: string[][] = [];
     const keep = (record: string[]): undefined => void records.push(record);
     try {
-      parse(body.slice(start, end), { ...leniently, delimiter, ltrim: delimiter.trim() !== '', on_record: keep });
+      parse(body.slice(start, end), {
+        ...lenientCsvOptions,
+        delimiter,
+        ltrim: delimiter.trim() !== '',
+        on_record: keep,
+      });
       return { records, end, isOpen: false };
     } catch (error) {
       if (!(error instanceof CsvError)) throw error;
@@ -271,7 +278,7 @@ function findHeaderIn(
     given === undefined ? new Set([',', ...(text.match(signs) ?? [])]) : [given.replace(/^(?:\\t|tab)$/, '\t')];
   return Array.from(delimiters, (delimiter) => {
     const [titles = []] = parse(text, {
-      ...leniently,
+      ...lenientCsvOptions,
       delimiter,
       ltrim: delimiter.trim() !== '',
       skip_records_with_error: true,
@@ -307,18 +314,18 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
   let { columns } = table;
   const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
   if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
-  const pairs = (wanted: Column['field']): (readonly [string, string])[] =>
+  const pairs = (requestedField: Column['field']): (readonly [string, string])[] =>
     columns.flatMap(({ field, key, secondKey, title }, index) => {
       const cell = cells[index] ?? '';
-      if (field !== wanted || title === '' || cell === '') return [];
+      if (field !== requestedField || title === '' || cell === '') return [];
       // An export never contains secrets, so a leading apostrophe is part of the secret and not an escape.
       const text = field === 'secret' ? cell : unprotectCell(cell);
       return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, text] as const);
     });
   const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
   const { device: named, entry: more } = readJsonRow(one('rest') ?? '{}', `the cell ${restTitle}`);
-  const isNamedThere = named !== undefined && one('id') === undefined;
-  const device = isNamedThere ? toName(named) : readName(one('product') ?? table.product, one('id'));
+  const isNamedInJson = named !== undefined && one('id') === undefined;
+  const device = isNamedInJson ? toName(named) : readName(one('product') ?? table.product, one('id'));
   const product = device.slice(0, device.indexOf('/'));
   const typed = table.typed.get(product);
   if (typed !== undefined) ({ columns } = checkHeader({ ...table, columns: typed.columns }));
@@ -416,25 +423,25 @@ function invalid(message: string): ClusterError {
 const rowFields: ReadonlySet<string> = new Set(['device', 'entry']);
 
 /**
- * Parses JSON in a device file. Invalid JSON throws with the message `todo`, because the parser's own message may quote
+ * Parses JSON in a device file. Invalid JSON throws with the message `errorMessage`, because the parser's own message may quote
  * a secret.
  */
-function readJsonText(text: string, todo: string): unknown {
+function readJsonText(text: string, errorMessage: string): unknown {
   try {
     return parseExactJson(text, dataDepthMax + 2);
   } catch {
-    throw new ClusterError('invalid-value', todo);
+    throw new ClusterError('invalid-value', errorMessage);
   }
 }
 
 /** Parses `{ "device": …, "entry": … }`. The device name is not validated. */
 function readJsonRow(text: string, what: string): { device: unknown; entry: DeviceEntry } {
-  const todo = `${what} is not a JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
-  const row = readJsonText(text, todo);
-  if (!isRecord(row)) throw new ClusterError('invalid-value', todo);
+  const errorMessage = `${what} is not a JSON object such as {"device":"boiler/b1","entry":{"labels":{"site":"north"}}}`;
+  const row = readJsonText(text, errorMessage);
+  if (!isRecord(row)) throw new ClusterError('invalid-value', errorMessage);
   checkOptionNames(row, rowFields, what);
   const { device, entry = {} } = row;
-  if (!isRecord(entry)) throw new ClusterError('invalid-value', todo);
+  if (!isRecord(entry)) throw new ClusterError('invalid-value', errorMessage);
   checkEntry('', entry);
   return { device, entry };
 }

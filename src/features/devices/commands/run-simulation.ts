@@ -39,9 +39,9 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
   try {
     const isUsed = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
     if (isUsed) await prepareAppending(passwords, file, product.name);
-    const kept = isUsed ? await readPasswords(passwords, product.name) : undefined;
+    const storedPasswords = isUsed ? await readPasswords(passwords, product.name) : undefined;
     const shared = work.variable('SCALEBUS_DEVICE_PASSWORD');
-    const keep = (id: string, event: SimulatedEvent): void => {
+    const storePassword = (id: string, event: SimulatedEvent): void => {
       if (file === undefined || event.kind !== 'provisioned') return;
       const entry = { secrets: { password: event.password } };
       // Write synchronously, because the cluster issues a password only once.
@@ -51,10 +51,10 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
       ...flags,
       product,
       devices: listed && [...listed.keys()],
-      password: (id) => kept?.get(id) ?? listed?.get(id) ?? shared,
+      password: (id) => storedPasswords?.get(id) ?? listed?.get(id) ?? shared,
       productSecret: work.variable('SCALEBUS_PRODUCT_SECRET'),
       tls: withoutUndefined({ ca }),
-      onEvent: keep,
+      onEvent: storePassword,
     });
     await watch(work, simulation, forMs);
   } finally {
@@ -118,7 +118,7 @@ async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs =
   const showStatus = (): void => {
     const now = { atMs: clock.now(), stats: simulation.stats() };
     const perSecond = (1000 * (now.stats.reports - last.stats.reports)) / (now.atMs - last.atMs);
-    const line = statsToStatus(now.stats, perSecond, countTrouble(now.stats) > countTrouble(last.stats));
+    const line = statsToStatus(now.stats, perSecond, countErrors(now.stats) > countErrors(last.stats));
     last = now;
     if (isLive) void terminal.show([line]);
     else terminal.note(line);
@@ -130,11 +130,11 @@ async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs =
     online ??= simulation.stats().online;
     void simulation.stop();
   };
-  const ends = [endStatus, clock.setTimer(after(startedMs, forMs), stop), onAbort(terminal.signal, stop)];
+  const cleanups = [endStatus, clock.setTimer(after(startedMs, forMs), stop), onAbort(terminal.signal, stop)];
   try {
     await simulation.ended();
   } finally {
-    for (const end of ends) end();
+    for (const cleanup of cleanups) cleanup();
     const summary = { ...simulation.stats(), online: online ?? 0, tookMs: Math.round(clock.now() - startedMs) };
     work.print(summary, summaryToLines(summary));
   }
@@ -142,7 +142,7 @@ async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs =
   if (connects === 0) throw new ClusterError('unavailable', `no device came online: ${lastProblem}`);
 }
 
-function countTrouble({ problems, dropped, updatesFailed }: SimulationStats): number {
+function countErrors({ problems, dropped, updatesFailed }: SimulationStats): number {
   return problems + dropped + updatesFailed;
 }
 

@@ -113,7 +113,7 @@ interface Tally {
 const talliesMax = 1000;
 
 /** Detects likely typos in settings without a declared type, such as `9O` among `90` and `85`. */
-export class StrayTexts {
+export class SettingTypoDetector {
   readonly #typed: ReadonlySet<string>;
   readonly #delimiter: string | undefined;
   readonly #tallies = new Map<string, Tally>();

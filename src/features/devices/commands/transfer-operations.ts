@@ -66,8 +66,8 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
           throw error;
         });
         const format = { ...flags, products };
-        const { importDevices, tryImport } = await import('./import-devices.js');
-        if (dryRun) await tryImport(work, file, format, (row) => work.call(tryPut, row));
+        const { importDevices, dryRunImport } = await import('./import-devices.js');
+        if (dryRun) await dryRunImport(work, file, format, (row) => work.call(tryPut, row));
         else await importDevices(work, file, format, (row) => work.call(wires.put, row));
       },
     }),

@@ -24,10 +24,10 @@ import type { CommandRuntime } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';
 
 /** A flag whose position on the command line matters: a topic or a message. */
-type TrialStep = CommandRuntime['typed'][number];
+type DryRunStep = CommandRuntime['typed'][number];
 
 /** The flags of `scalebus protocol try` whose position does not matter. */
-export interface TrialFlags {
+export interface DryRunFlags {
   readonly command?: string;
   readonly input?: string;
   readonly device?: string;
@@ -38,39 +38,39 @@ export interface TrialFlags {
  * Runs `scalebus protocol try`, treating all messages as coming from one connection. Resolves with false if any is
  * refused.
  */
-export async function tryProtocol(work: CommandRuntime, source: string, flags: TrialFlags): Promise<boolean> {
+export async function tryProtocol(work: CommandRuntime, source: string, flags: DryRunFlags): Promise<boolean> {
   const steps = work.typed.filter(({ flag }) => ['topic', 'hex', 'text', 'base64'].includes(flag));
-  const warn = (doubt: string): void => work.terminal.note(doubt);
+  const warn = (warning: string): void => work.terminal.note(warning);
   const protocol = await loadProtocols(source.split(','), warn);
   if (flags.command === undefined && steps.every(({ flag }) => flag === 'topic')) {
     throw new ClusterError('invalid-options', 'give a message with --hex, --text or --base64, or give --command');
   }
   const models = await readProductFiles(flags.product === undefined ? [] : [flags.product], warn);
   const products = models.map((model) => new CheckedProduct(model, { metrics: noMetrics, logger: silentLogger }));
-  const trial = new Trial(protocol, products, (fields) => work.print(fields, toLine(fields)));
+  const dryRun = new ProtocolDryRun(protocol, products, (fields) => work.print(fields, toLine(fields)));
   let topic = steps.find(({ flag }) => flag === 'topic')?.text;
   for (const step of steps) {
     if (step.flag === 'topic') topic = step.text;
-    else trial.receive(topic, toBytes(step));
+    else dryRun.receive(topic, toBytes(step));
   }
-  trial.end();
+  dryRun.end();
   if (flags.command !== undefined) {
-    trial.command(flags.command, work.toValue(flags.input), flags.device);
+    dryRun.command(flags.command, work.toValue(flags.input), flags.device);
   }
-  return !trial.hasFailed;
+  return !dryRun.hasFailed;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Feeds messages and commands through a protocol without a node, and prints the results. */
-class Trial {
+class ProtocolDryRun {
   hasFailed = false;
   readonly #protocol: GuardedProtocol;
   readonly #products: readonly Product[];
   readonly #print: (fields: Fields) => void;
   readonly #framer: Framer | undefined;
   readonly #hasDelimiter: boolean;
-  readonly #heard: DeviceOrigin[] = [];
+  readonly #seenOrigins: DeviceOrigin[] = [];
   readonly #client: DeviceClient = {
     clientId: 'try',
     remote: 'try',
@@ -111,7 +111,7 @@ class Trial {
 
   command(name: string, given: unknown, named: string | undefined): void {
     const { device, via } =
-      this.#heard.findLast((one) => named === undefined || toName(one.device) === named) ?? toOrigin(named);
+      this.#seenOrigins.findLast((one) => named === undefined || toName(one.device) === named) ?? toOrigin(named);
     const checked = this.#findProduct(device)?.checkCommand(name, given) ?? { value: given, why: undefined };
     if (checked.why !== undefined) return this.#fail('refused', checked.why);
     const message = this.#protocol.encode(
@@ -143,7 +143,7 @@ class Trial {
       return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
     }
     if (item.kind === 'unreadable') return this.#fail('refused', item.why);
-    this.#heard.push(item);
+    this.#seenOrigins.push(item);
     if (item.kind === 'login') return this.#print({ kind: item.kind, device: toName(item.device) });
     const { kind, device, via, timeMs, onlineForMs, ...content } = item;
     const product = this.#findProduct(device);
@@ -188,7 +188,7 @@ class Trial {
   }
 }
 
-function toBytes({ flag, text }: TrialStep): Uint8Array {
+function toBytes({ flag, text }: DryRunStep): Uint8Array {
   if (flag === 'text') return textToBytes(text);
   try {
     return flag === 'hex' ? hexToBytes(text) : base64ToBytes(text);

@@ -51,7 +51,7 @@ export const noActivity: Activity = { values: [], log: [] };
 export const propertiesMax = 256;
 
 /** Reason reported when the oldest values of a device are dropped. */
-export const tooManyText = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
+export const tooManyValuesMessage = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
 
 /** Called with the reason when data is dropped because of a limit. */
 export type OnDrop = (why: string) => void;
@@ -75,7 +75,7 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
     .filter(([name, , value], index) => index < propertiesMax && (capacity -= name.length + sizeOf(value, 0)) >= 0);
-  if (values.length < byName.size) onDrop?.(tooManyText);
+  if (values.length < byName.size) onDrop?.(tooManyValuesMessage);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
 

@@ -5,12 +5,12 @@ import { PushQueue } from '../../../base/collections/push-queue.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
-import { callErrorToOutcome, canWait, failure, isUnreachable, gatewayErrorToOutcome } from './command-outcome.js';
+import { callErrorToOutcome, canBeQueued, failure, isUnreachable, gatewayErrorToOutcome } from './command-outcome.js';
 import { CommandSender } from './command-sender.js';
 import type { ScopedFilter } from './device-info.js';
 import { checkFilter, listDevices, type ListSources } from './device-lists.js';
 import { nameToRef } from './device-name.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 import type { Holders } from './holders.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -20,7 +20,7 @@ import { findGivenMs } from '../../../config/given-time.js';
 
 /** A command with validated options. */
 export interface CommandPlan {
-  readonly order: Order;
+  readonly order: OutgoingCommand;
   /** How long the command stays queued for an offline device. If undefined, it is not queued. */
   readonly keepMs: number | undefined;
   readonly signal: AbortSignal | undefined;
@@ -46,7 +46,7 @@ const optionNames: ReadonlySet<string> = new Set([
   'keepMs',
   'signal',
 ]);
-const commandsAtOnce = 128;
+const concurrentCommandsMax = 128;
 
 /** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
 export function planCommand(name: string, input: unknown, options: SignedOptions = {}): CommandPlan {
@@ -61,9 +61,9 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
   checkInteger('keepMs', keepMs, 1, 30 * 86_400_000);
   checkWord('wait', until, new Set(['replied', 'sent']));
   checkWord('ifOffline', ifOffline, new Set(['fail', 'keep']));
-  const fault = findDataError(input);
-  if (fault !== undefined) {
-    throw new ClusterError('invalid-value', `the input of command ${name}: ${fault.why}`, {
+  const dataError = findDataError(input);
+  if (dataError !== undefined) {
+    throw new ClusterError('invalid-value', `the input of command ${name}: ${dataError.why}`, {
       details: { reason: 'invalid' },
     });
   }
@@ -112,16 +112,16 @@ export class ClusterCommands {
 
   async #send(name: string, { order, keepMs, signal }: CommandPlan): Promise<DeviceCommandOutcome> {
     const held = keepMs === undefined ? this.#held.find(name) : undefined;
-    const here = held && (await this.#sendHere(held, order, signal));
-    if (here !== undefined) return here;
+    const localOutcome = held && (await this.#sendLocally(held, order, signal));
+    if (localOutcome !== undefined) return localOutcome;
     const [read] = await Promise.allSettled([this.#owners.call(name, 'get', {})]);
     if (read.status === 'rejected') return failure('unreachable', withoutCode(errorText(read.reason)));
     const { claim, kept = [] } = read.value.record;
     // A new command must not overtake the queued ones.
-    if (keepMs !== undefined && kept.length > 0) return this.#keep(name, order, keepMs);
+    if (keepMs !== undefined && kept.length > 0) return this.#enqueue(name, order, keepMs);
     const outcome = await this.#sender.send(name, claim, order, signal);
-    return keepMs !== undefined && canWait(outcome) && signal?.aborted !== true
-      ? this.#keep(name, order, keepMs)
+    return keepMs !== undefined && canBeQueued(outcome) && signal?.aborted !== true
+      ? this.#enqueue(name, order, keepMs)
       : outcome;
   }
 
@@ -129,9 +129,9 @@ export class ClusterCommands {
    * Fast path for a device that is connected to this node. Resolves with `undefined` if the device has gone, or if its
    * server may be able to relay the command at another node.
    */
-  async #sendHere(
+  async #sendLocally(
     held: HeldDevice,
-    order: Order,
+    order: OutgoingCommand,
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
     const outcome = await this.#sender.sendTo(this.#context.self.name, held.name, order, signal);
@@ -154,7 +154,7 @@ export class ClusterCommands {
         checkNotAborted(plan.signal);
         open += 1;
         void this.send(device, plan).then((outcome) => outcomes.push({ device, ...outcome }));
-        yield* drain(commandsAtOnce - 1);
+        yield* drain(concurrentCommandsMax - 1);
       }
     } catch (error) {
       yield* drain(0);
@@ -191,12 +191,12 @@ export class ClusterCommands {
     }
   }
 
-  async #keep(name: string, order: Order, keepMs: number): Promise<DeviceCommandOutcome> {
+  async #enqueue(name: string, order: OutgoingCommand, keepMs: number): Promise<DeviceCommandOutcome> {
     const { clock, self } = this.#context;
-    const keptMs = clock.wallMs();
-    const id = `${self.name}-${this.#held.versions.next(keptMs).toString(36)}`;
+    const queuedMs = clock.wallMs();
+    const id = `${self.name}-${this.#held.versions.next(queuedMs).toString(36)}`;
     try {
-      await this.#owners.call(name, 'keep', { ...order, id, keptMs, untilMs: keptMs + keepMs });
+      await this.#owners.call(name, 'keep', { ...order, id, keptMs: queuedMs, untilMs: queuedMs + keepMs });
       this.#held.log(name, 'command', `${order.name}: kept as ${id}`);
       return { status: 'kept', id };
     } catch (error) {

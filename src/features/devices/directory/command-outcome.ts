@@ -38,7 +38,7 @@ export function callErrorToOutcome(cause: unknown): DeviceCommandOutcome {
 const unsent: ReadonlySet<DeviceCommandFailure> = new Set(['offline', 'silent', 'unreachable', 'overloaded']);
 
 /** Checks whether a command was not sent, and might be sent later. */
-export function canWait(outcome: DeviceCommandOutcome): boolean {
+export function canBeQueued(outcome: DeviceCommandOutcome): boolean {
   return outcome.status === 'failed' && unsent.has(outcome.reason);
 }
 

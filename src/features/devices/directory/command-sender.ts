@@ -3,7 +3,7 @@ import type { Claim } from '../machine/presence.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, failure, isUnreachable } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 import type { Holders } from './holders.js';
 import type { DirectoryContext } from './directory-context.js';
 import { requestOnBus } from './legacy-commands.js';
@@ -25,7 +25,7 @@ export class CommandSender {
   async send(
     name: string,
     claim: Claim | undefined,
-    order: Order,
+    order: OutgoingCommand,
     signal?: AbortSignal,
   ): Promise<DeviceCommandOutcome> {
     const holder = claim?.session === undefined ? undefined : claim.node;
@@ -42,7 +42,12 @@ export class CommandSender {
     return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
   }
 
-  sendTo(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
+  sendTo(
+    node: string,
+    name: string,
+    order: OutgoingCommand,
+    signal?: AbortSignal,
+  ): Promise<DeviceCommandOutcome | undefined> {
     return traceCommand(this.#context.bus.tracing, { kind: 'client', name, order }, (traced) =>
       this.#holders.command(node, name, traced, signal).catch(callErrorToOutcome),
     );
@@ -55,7 +60,7 @@ export class CommandSender {
   async #relay(
     name: string,
     claim: Claim | undefined,
-    order: Order,
+    order: OutgoingCommand,
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
     if (claim?.topic === undefined) return undefined;
@@ -68,7 +73,7 @@ export class CommandSender {
     return undefined;
   }
 
-  #request(name: string, order: Order, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+  #request(name: string, order: OutgoingCommand, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
     return requestOnBus({ context: this.#context, holders: this.#holders }, name, order, signal);
   }
 }

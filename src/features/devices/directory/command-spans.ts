@@ -3,16 +3,16 @@ import type { DeviceCommandOutcome } from '../api.js';
 import { messagingAttributes, type Tracing } from '../../../io/metrics/tracing.js';
 import { failureToError } from './command-outcome.js';
 import { nameToRef } from './device-name.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 
-type Ending = Promise<DeviceCommandOutcome | undefined>;
+type PendingOutcome = Promise<DeviceCommandOutcome | undefined>;
 
 /** Traces a command with the same spans as a request on its topic. `run` MUST NOT reject. */
 export function traceCommand(
   tracing: Tracing | undefined,
-  { kind, name, order }: { readonly kind: 'client' | 'server'; readonly name: string; readonly order: Order },
-  run: (order: Order) => Ending,
-): Ending {
+  { kind, name, order }: { readonly kind: 'client' | 'server'; readonly name: string; readonly order: OutgoingCommand },
+  run: (order: OutgoingCommand) => PendingOutcome,
+): PendingOutcome {
   if (tracing === undefined) return run(order);
   const topic = commandTopic(nameToRef(name), order.name);
   const [type, operation] = kind === 'client' ? (['send', 'request'] as const) : (['process', 'process'] as const);

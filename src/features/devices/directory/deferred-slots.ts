@@ -2,7 +2,7 @@ import type { CancelTimer, Clock, MonotonicMs } from '../../../base/clock.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
 
 /** Callbacks of `DeferredSlots`. */
-export interface DeferredUser {
+export interface DeferredSlotsCallbacks {
   /**
    * Returns false while the values may have no backup. All due slots are then sent, without the limit on slots per
    * tick.
@@ -26,15 +26,15 @@ const roundMs = 1000;
  */
 export class DeferredSlots {
   readonly #clock: Clock;
-  readonly #user: DeferredUser;
+  readonly #callbacks: DeferredSlotsCallbacks;
   /** Pending slots, in the order in which they will be sent. */
   readonly #slots = new Map<number, { readonly since: MonotonicMs; readonly names: Set<string> }>();
   #cancel: CancelTimer | undefined;
   #roundEnd = -Infinity;
 
-  constructor(clock: Clock, user: DeferredUser) {
+  constructor(clock: Clock, callbacks: DeferredSlotsCallbacks) {
     this.#clock = clock;
-    this.#user = user;
+    this.#callbacks = callbacks;
   }
 
   add(slot: number, name: string): void {
@@ -63,7 +63,7 @@ export class DeferredSlots {
 
   readonly #tick = (): void => {
     const now = this.#clock.now();
-    if (!this.#user.mayWait()) this.#sendDue(now, Infinity);
+    if (!this.#callbacks.mayWait()) this.#sendDue(now, Infinity);
     else if (now >= this.#roundEnd) {
       this.#roundEnd = nextOnGrid(this.#clock, roundMs);
       for (let at: number = now; at < this.#roundEnd; at += tickMs) this.#sendDue(at, slotsPerTick);
@@ -80,7 +80,7 @@ export class DeferredSlots {
       slotCapacity -= 1;
       nameCapacity -= names.size;
       this.#slots.delete(slot);
-      for (const name of names) this.#user.send(name);
+      for (const name of names) this.#callbacks.send(name);
     }
   }
 }

@@ -17,7 +17,7 @@ import { sealedMark } from './sealed-secrets.js';
 
 const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
-const usualSecretsBytes = 256;
+const typicalSecretsBytes = 256;
 /**
  * Maximum number of fields in one change: enough to clear a full entry and fill it again. A list item counts as a third
  * of a field, because it can be that much shorter.
@@ -38,15 +38,15 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
     const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
     throw new ClusterError('too-large', text);
   }
-  checkTexts('labels', labels);
-  checkTexts('secrets', secrets);
+  checkStringMap('labels', labels);
+  checkStringMap('secrets', secrets);
   if (Object.keys(secrets ?? {}).some((one) => one.includes(sealedMark))) {
     throw new ClusterError('invalid-options', 'option secrets: give names without the character U+0000');
   }
   checkObject('settings', 'give an object', settings);
   checkFlag('disabled', disabled);
-  const fault = findJsonError(settings, () => false);
-  if (fault !== undefined) throw new ClusterError('invalid-value', `settings.${fault.path}: ${fault.why}`);
+  const jsonError = findJsonError(settings, () => false);
+  if (jsonError !== undefined) throw new ClusterError('invalid-value', `settings.${jsonError.path}: ${jsonError.why}`);
 }
 
 /** Subtracts the number of nested fields of a value from `fieldsLeft`. Stops as soon as the result is negative. */
@@ -62,8 +62,8 @@ function countDown(value: unknown, fieldsLeft: number, depth: number): number {
 }
 
 /** Throws `invalid-options` unless all values are strings. The message shows no value, because it may be a secret. */
-export function checkTexts(option: string, texts: unknown = {}): void {
-  if (isFields(texts) && Object.values(texts).every((text) => typeof text === 'string')) return;
+export function checkStringMap(option: string, strings: unknown = {}): void {
+  if (isFields(strings) && Object.values(strings).every((text) => typeof text === 'string')) return;
   throw new ClusterError('invalid-options', `option ${option}: give an object whose values are strings`);
 }
 
@@ -98,11 +98,11 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
  */
 export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
   const { parent, labels, settings, secrets } = entry ?? {};
-  return wire.encode([parent, labels, settings]).length + Math.max(usualSecretsBytes, wire.encode(secrets).length);
+  return wire.encode([parent, labels, settings]).length + Math.max(typicalSecretsBytes, wire.encode(secrets).length);
 }
 
 /** Checks whether a change may invalidate existing logins. Adding another secret does not. */
-export function endsLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
+export function invalidatesLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
   if (before?.secrets === undefined) return secrets !== undefined;
   return Object.entries(before.secrets).some(([name, secret]) => secrets?.[name] !== secret);
 }
@@ -111,8 +111,8 @@ function changeFields<T>(
   present?: Readonly<Record<string, T>>,
   change?: Readonly<Record<string, T>>,
 ): Record<string, T> | undefined {
-  const kept = Object.entries({ ...present, ...change }).filter(([, value]) => value !== '');
-  return kept.length === 0 ? undefined : Object.fromEntries(kept);
+  const remaining = Object.entries({ ...present, ...change }).filter(([, value]) => value !== '');
+  return remaining.length === 0 ? undefined : Object.fromEntries(remaining);
 }
 
 function isFields(value: unknown): value is object {

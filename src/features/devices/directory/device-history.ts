@@ -78,7 +78,7 @@ async function chooseReader(
   const tenant = findTenant(product);
   const recording = await listRecording(streams, topic);
   const findRecorded = async (): Promise<ReadDeviceHistory | undefined> => (await loadRecorded()).findReader(product);
-  if (!recording.some((one) => findTenant(one.name) === tenant && keepsPast(one))) {
+  if (!recording.some((one) => findTenant(one.name) === tenant && retainsHistory(one))) {
     return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
   }
   // Read both the stream and the recorded history, because either can reach further back than the other.
@@ -147,7 +147,7 @@ async function listRecording(streams: Streams, topic: string): Promise<readonly 
 
 function chooseStream(recording: readonly StreamInfo[], topic: string, tenant: string | undefined): string {
   const own = preferred(recording, ({ name }) => findTenant(name) === tenant);
-  const [found, ...others] = preferred(own, keepsPast).map(({ name }) => name);
+  const [found, ...others] = preferred(own, retainsHistory).map(({ name }) => name);
   if (found === undefined) {
     const remedy = 'enable the history, define a stream, or give the option stream or bridge';
     throw new ClusterError('not-found', `no stream records ${topic}: ${remedy}`);
@@ -159,7 +159,7 @@ function chooseStream(recording: readonly StreamInfo[], topic: string, tenant: s
 }
 
 /** False for a stream that is a table of latest values or a queue, because neither retains past reports. */
-function keepsPast({ definition: { retention } }: StreamInfo): boolean {
+function retainsHistory({ definition: { retention } }: StreamInfo): boolean {
   return retention?.eventsPerTopic !== 1 && retention?.untilAcknowledged !== true;
 }
 
@@ -169,8 +169,8 @@ function isHistoryStream(name: string): boolean {
 }
 
 /** Returns the items that pass a test, or all of them if none does. */
-function preferred<Item>(items: readonly Item[], isBetter: (item: Item) => boolean): readonly Item[] {
-  return items.some(isBetter) ? items.filter(isBetter) : items;
+function preferred<Item>(items: readonly Item[], isPreferred: (item: Item) => boolean): readonly Item[] {
+  return items.some(isPreferred) ? items.filter(isPreferred) : items;
 }
 
 /** Parses milliseconds, or a string such as `5m`. Throws `invalid-options`. */

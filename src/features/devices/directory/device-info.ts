@@ -45,11 +45,11 @@ function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
 /** Converts a record to the event that watchers receive. */
 export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
   const { entry, claim, sync, revision: version } = record;
-  const wanted = sync?.state && { version: sync.version, state: sync.state };
+  const desired = sync?.state && { version: sync.version, state: sync.state };
   const epoch = claim?.session === undefined ? undefined : claim.epoch;
   return Object.assign(
     toStatus(name, record),
-    withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch, wanted }),
+    withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch, wanted: desired }),
   );
 }
 
@@ -57,16 +57,16 @@ export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
 export function toInfo(
   device: string,
   record: DeviceRecord,
-  wanted?: DeviceWanted,
+  desired?: DeviceWanted,
   refused?: DeviceInfo['refused'],
 ): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
-  const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
+  const queued = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
     displayName: findDisplayName(entry.labels),
     secretNames: secrets && secretNamesOf(secrets),
-    kept: kept.length > 0 ? kept : undefined,
-    wanted,
+    kept: queued.length > 0 ? queued : undefined,
+    wanted: desired,
     refused,
   });
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
@@ -82,8 +82,8 @@ export function matchesName(query: ScopedQuery, name: string, labels?: Labels): 
   if (product !== undefined && nameToRef(name).product !== product) return false;
   if (devices?.includes(name) === false) return false;
   if (search === undefined) return true;
-  const texts = [isOfTenant(scope) ? toOwnName(name) : name, findDisplayName(labels) ?? ''];
-  return texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
+  const searchedNames = [isOfTenant(scope) ? toOwnName(name) : name, findDisplayName(labels) ?? ''];
+  return searchedNames.some((text) => text.toLowerCase().includes(search.toLowerCase()));
 }
 
 /**

@@ -2,13 +2,13 @@ import { mergePages, type SortedPage } from '../../../base/collections/sorted-pa
 import { ClusterError } from '../../../base/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
-import { checkTexts } from './device-entry.js';
+import { checkStringMap } from './device-entry.js';
 import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.js';
 import { toName } from './device-name.js';
 import type { OwnerCalls, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { Holders } from './holders.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 
 /** Access to the device records of the whole cluster. */
 export interface ListSources {
@@ -24,7 +24,7 @@ export interface CountFilter extends ScopedFilter {
 }
 
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
-const slotsAtOnce = 8;
+const concurrentSlotsMax = 8;
 const labelsMax = 100;
 
 /**
@@ -41,14 +41,15 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
   if (typeof filter.labels === 'object' && Object.keys(filter.labels ?? {}).length > labelsMax) {
     throw new ClusterError('invalid-options', `option labels: give at most ${labelsMax} labels`);
   }
-  checkTexts('labels', filter.labels);
+  checkStringMap('labels', filter.labels);
   for (const option of ['product', 'parent', 'search', 'after'] as const) {
     if (typeof (filter[option] ?? '') !== 'string') throw optionError(option, 'give a string', filter[option]);
   }
   for (const option of ['devices', 'scope'] as const) {
-    const texts: unknown = filter[option] ?? [];
-    const isRight = Array.isArray(texts) && texts.length <= 1000 && texts.every((text) => typeof text === 'string');
-    if (!isRight) throw optionError(option, 'give a list of at most 1000 strings', texts);
+    const strings: unknown = filter[option] ?? [];
+    const isValid =
+      Array.isArray(strings) && strings.length <= 1000 && strings.every((text) => typeof text === 'string');
+    if (!isValid) throw optionError(option, 'give a list of at most 1000 strings', strings);
   }
   for (const name of filter.devices ?? []) toName(name);
   checkStates(filter);
@@ -88,9 +89,9 @@ async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Pro
     const gone = silent.items.filter(({ reason }) => reason !== undefined);
     return mergePages([offline, { items: gone, next: silent.next }], nameOf, limit);
   }
-  const { answers, rest } = await askNodes(sources, sources.holders.list(input));
+  const { answers, rest } = await collectResponses(sources, sources.holders.list(input));
   let page = mergePages(answers, nameOf, limit);
-  await forEachAtOnce(rest, slotsAtOnce, async (slot) => {
+  await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
     const items = await sources.owners.call(slot, 'list', input);
     if (items.length > 0) page = mergePages([page, { items, next: items[limit - 1]?.device }], nameOf, limit);
   });
@@ -116,10 +117,10 @@ export async function countRegistered(sources: ListSources, filter: CountFilter)
 }
 
 async function countByState(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
-  const { answers, rest } = await askNodes(sources, sources.holders.count(filter));
+  const { answers, rest } = await collectResponses(sources, sources.holders.count(filter));
   // Deduplicate by slot, because a slot that is moving may appear in two responses.
   const bySlot = new Map(answers.flatMap(({ counts }) => counts));
-  await forEachAtOnce(rest, slotsAtOnce, async (slot) => {
+  await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
     bySlot.set(slot, await sources.owners.call(slot, 'count', filter));
   });
   const total = { online: 0, offline: 0, silent: 0, unknown: 0 };
@@ -131,15 +132,15 @@ async function countByState(sources: ListSources, filter: ScopedFilter): Promise
  * Collects the responses of the nodes. `rest` lists the slots that no response covers, because they are moving, or
  * their node is older or has failed. The caller queries those individually.
  */
-async function askNodes<Answer extends { readonly slots: readonly number[] }>(
+async function collectResponses<NodeResponse extends { readonly slots: readonly number[] }>(
   { context, owners }: ListSources,
-  asked: readonly Promise<Answer>[],
-): Promise<{ readonly answers: readonly Answer[]; readonly rest: readonly number[] }> {
-  const answers: Answer[] = [];
-  for (const result of await Promise.allSettled(asked)) {
-    if (result.status === 'fulfilled') answers.push(result.value);
+  requests: readonly Promise<NodeResponse>[],
+): Promise<{ readonly answers: readonly NodeResponse[]; readonly rest: readonly number[] }> {
+  const responses: NodeResponse[] = [];
+  for (const result of await Promise.allSettled(requests)) {
+    if (result.status === 'fulfilled') responses.push(result.value);
     else reportRetry(context, result.reason);
   }
-  const covered = new Set(answers.flatMap(({ slots }) => slots));
-  return { answers, rest: owners.slots.filter((slot) => !covered.has(slot)) };
+  const covered = new Set(responses.flatMap(({ slots }) => slots));
+  return { answers: responses, rest: owners.slots.filter((slot) => !covered.has(slot)) };
 }

@@ -7,14 +7,14 @@ import { findName, refToName } from './device-name.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
-import { fullText } from './registrations.js';
+import { tenantFullMessage } from './registrations.js';
 import { hasPlainSecret, openEntry } from './sealed-secrets.js';
-import { OverlapEnds } from './secrets/overlap-ends.js';
+import { OverlapTimers } from './secrets/overlap-ends.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 
 /** A device that is trying to come online. If `verify` is set, it must prove that it knows a secret. */
-export interface Applicant {
+export interface LoginApplicant {
   readonly device: DeviceRef;
   readonly via?: DeviceRef | undefined;
   readonly needsParent?: boolean;
@@ -39,14 +39,14 @@ type Refusal = readonly [verdict: DeviceVerdict, why: string];
  * registry.
  */
 export class DeviceLogins {
-  readonly overlaps: OverlapEnds;
+  readonly overlaps: OverlapTimers;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #held: HeldDevices;
   readonly #register: Register;
 
   constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, register: Register) {
-    this.overlaps = new OverlapEnds(context.clock);
+    this.overlaps = new OverlapTimers(context.clock);
     this.#context = context;
     this.#owners = owners;
     this.#held = held;
@@ -54,7 +54,7 @@ export class DeviceLogins {
   }
 
   /** Decides on a login, and logs a refusal. Never rejects. */
-  async decide(applicant: Applicant): Promise<DeviceVerdict> {
+  async decide(applicant: LoginApplicant): Promise<DeviceVerdict> {
     const name = findName(applicant.device);
     if (name === undefined) return 'not-authorized';
     const refusal = await this.#findRefusal(name, applicant).catch((error: unknown) => {
@@ -70,7 +70,7 @@ export class DeviceLogins {
     return refusal[0];
   }
 
-  async #findRefusal(name: string, applicant: Applicant, mayRegister = true): Promise<Refusal | undefined> {
+  async #findRefusal(name: string, applicant: LoginApplicant, mayRegister = true): Promise<Refusal | undefined> {
     const { ifUnknown } = this.#policyFor(applicant);
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
@@ -83,17 +83,17 @@ export class DeviceLogins {
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
     const parent = mayRegister ? this.#findRegistrar(applicant) : undefined;
     if (parent !== undefined) {
-      if (!(await this.#register(name, parent))) return ['not-authorized', fullText];
+      if (!(await this.#register(name, parent))) return ['not-authorized', tenantFullMessage];
       // Check again, because another parent may have registered the device first.
       return this.#findRefusal(name, applicant, false);
     }
     if (ifUnknown === 'refuse') return ['not-authorized', describeUnknown(applicant)];
-    if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', fullText];
+    if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', tenantFullMessage];
     return undefined;
   }
 
   /** Returns the parent's name if its product may register this device as a child. */
-  #findRegistrar({ device, via }: Applicant): string | undefined {
+  #findRegistrar({ device, via }: LoginApplicant): string | undefined {
     if (via === undefined) return undefined;
     const products = this.#context.products.find(via.product)?.model.registersChildren ?? [];
     const tenant = findTenant(via.product);
@@ -104,7 +104,7 @@ export class DeviceLogins {
    * Completes a login with a valid secret. The first login with an issued secret marks it as used, after which the
    * product's secret can no longer provision the device. That fails if another client has just replaced the secret.
    */
-  async #accept(device: string, { onProof }: Applicant, proof: Proof): Promise<Refusal | undefined> {
+  async #accept(device: string, { onProof }: LoginApplicant, proof: Proof): Promise<Refusal | undefined> {
     const refusal = proof.use && (await this.#use(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
     // Track the overlap here too, because this node may have started after the rotation.
@@ -138,7 +138,7 @@ export class DeviceLogins {
 
   #checkEntry(
     { disabled, parent, secrets }: DeviceEntry,
-    { via, verify, isProofMissing, secretName }: Applicant,
+    { via, verify, isProofMissing, secretName }: LoginApplicant,
     isOpen: boolean,
   ): Refusal | Proof | undefined {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
@@ -148,7 +148,7 @@ export class DeviceLogins {
     }
     if (isProofMissing === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
     if (verify === undefined) return undefined;
-    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', noSecretText];
+    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', noSecretMessage];
     try {
       const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
       return proof ?? ['bad-credentials', 'its secret is wrong; correct it in the device, or with device put --secret'];
@@ -162,7 +162,7 @@ export class DeviceLogins {
    * Resolves the policy for a login. If the device presents a secret, unknown and unreachable records are refused
    * unless the product says otherwise.
    */
-  #policyFor({ device, verify, needsParent }: Applicant): ProductPolicy {
+  #policyFor({ device, verify, needsParent }: LoginApplicant): ProductPolicy {
     if (needsParent === true) return { ifUnknown: 'refuse' };
     const policy = this.#context.products.find(device.product)?.model;
     const ifUnknown = policy?.ifUnknown ?? (verify === undefined ? 'accept' : 'refuse');
@@ -170,24 +170,24 @@ export class DeviceLogins {
     return { ifUnknown, ifUnreachable: policy?.ifUnreachable ?? (isOpen ? 'accept' : 'refuse') };
   }
 
-  #withoutRecord(applicant: Applicant): Refusal | undefined {
+  #withoutRecord(applicant: LoginApplicant): Refusal | undefined {
     const isAccepted = this.#policyFor(applicant).ifUnreachable === 'accept';
     return isAccepted ? undefined : ['unavailable', 'its record is out of reach'];
   }
 }
 
-const noSecretText = 'it has no secret; give it one with device put --secret';
+const noSecretMessage = 'it has no secret; give it one with device put --secret';
 
-function describeUnknown({ device, via }: Applicant): string {
+function describeUnknown({ device, via }: LoginApplicant): string {
   const text = 'it is not in the directory; add it with device put';
   if (via === undefined) return text;
   return `${text} --parent, or give the product ${via.product} registersChildren: ${device.product}`;
 }
 
 /** Accepts only the literal result `true` from `verify`. Throws for a promise, whatever it resolves with. */
-function isTrue(answer: unknown): boolean {
-  if (!(answer instanceof Promise)) return answer === true;
+function isTrue(result: unknown): boolean {
+  if (!(result instanceof Promise)) return result === true;
   // The error below reports the mistake. Handle a rejection anyway, because an unhandled one would end the process.
-  void Promise.allSettled([answer]);
+  void Promise.allSettled([result]);
   throw new TypeError('verify must not be async');
 }

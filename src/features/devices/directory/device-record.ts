@@ -8,12 +8,12 @@ import { plainByte } from '../../../io/codec/msgpack-forms.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
 import { mergeSyncs, type Sync } from '../wanted/machine/device-sync.js';
-import type { Wish } from '../wanted/machine/wish.js';
+import type { DesiredSpec } from '../wanted/machine/wish.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { PackedValue, replaceValues } from './kept/packed-values.js';
 
 /** A command as it is sent to the node that holds its device. */
-export interface Order {
+export interface OutgoingCommand {
   readonly name: string;
   readonly input: unknown;
   readonly wait: 'replied' | 'sent';
@@ -23,7 +23,7 @@ export interface Order {
 }
 
 /** A command that is queued until its device is online. */
-export interface KeptCommand extends Order {
+export interface QueuedCommand extends OutgoingCommand {
   readonly id: string;
   readonly keptMs: number;
   readonly untilMs: number;
@@ -48,14 +48,14 @@ export interface DeviceRecord {
   /** Where the device is or was last connected, and its state. */
   readonly claim?: Claim | undefined;
   /** Commands that are queued for the device, oldest first. */
-  readonly kept?: readonly KeptCommand[] | undefined;
+  readonly kept?: readonly QueuedCommand[] | undefined;
   /** Outcomes of the most recent queued commands. */
   readonly ended?: readonly (readonly [id: string, outcome: DeviceCommandOutcome])[] | undefined;
   /**
    * The desired values that target only this device. They are stored outside the entry, because an earlier release
    * drops unknown fields of an entry.
    */
-  readonly wish?: Wish | undefined;
+  readonly wish?: DesiredSpec | undefined;
   /** How far the device has reached its desired state. */
   readonly sync?: Sync | undefined;
   /** An encoded `Activity`, which most readers of a record do not need. */
@@ -243,7 +243,7 @@ export class DirectoryWire {
       ...(removed > 0 && { removed }),
       claim: mergeClaims(one.claim, other.claim),
       ...mergeCommands(one, other),
-      ...mergeWanted(one, other, removed),
+      ...mergeDesiredState(one, other, removed),
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),
     };
   }
@@ -259,10 +259,14 @@ export function mapValues(record: DeviceRecord, change: (value: unknown, place: 
 }
 
 /** Merges the desired state. The later `wish` wins, unless the device was removed after it was set. */
-function mergeWanted(one: DeviceRecord, other: DeviceRecord, removed: number): Pick<DeviceRecord, 'wish' | 'sync'> {
-  const wish = (other.wish?.changedMs ?? 0) > (one.wish?.changedMs ?? 0) ? other.wish : one.wish;
+function mergeDesiredState(
+  one: DeviceRecord,
+  other: DeviceRecord,
+  removed: number,
+): Pick<DeviceRecord, 'wish' | 'sync'> {
+  const desired = (other.wish?.changedMs ?? 0) > (one.wish?.changedMs ?? 0) ? other.wish : one.wish;
   const sync = mergeSyncs(one.sync, other.sync);
-  return { ...(wish && 1000 * wish.changedMs >= removed && { wish }), ...(sync && { sync }) };
+  return { ...(desired && 1000 * desired.changedMs >= removed && { wish: desired }), ...(sync && { sync }) };
 }
 
 function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecord, 'kept' | 'ended'> {
@@ -270,7 +274,7 @@ function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecor
   for (const [id, outcome] of one.ended ?? []) {
     if (!ended.has(id) || outcome.status !== 'failed') ended.set(id, outcome);
   }
-  const kept = new Map<string, KeptCommand>();
+  const kept = new Map<string, QueuedCommand>();
   for (const command of [...(one.kept ?? []), ...(other.kept ?? [])]) {
     if (!ended.has(command.id) && kept.get(command.id)?.isSending !== true) kept.set(command.id, command);
   }

@@ -15,7 +15,7 @@ export interface SearchDeps {
 }
 
 /** The combined responses of all nodes to one query. */
-interface Found {
+interface SearchResult {
   readonly hits: readonly IndexHit[];
   /** True if repeating the query would find no more hits. */
   readonly isFinal: boolean;
@@ -28,9 +28,9 @@ interface Found {
 export class DeviceSearch {
   readonly #context: DirectoryContext;
   readonly #deps: SearchDeps;
-  readonly #tokenRate = new RateLimit(tokenQuestionsPerSecond, 3);
+  readonly #tokenRate = new RateLimit(tokenQueriesPerSecond, 3);
   /** The next batch of tokens to query, which is waiting for the rate limit. */
-  #next: { readonly keys: Set<string>; readonly found: Promise<Found> } | undefined;
+  #next: { readonly keys: Set<string>; readonly found: Promise<SearchResult> } | undefined;
 
   constructor(context: DirectoryContext, deps: SearchDeps) {
     this.#context = context;
@@ -47,7 +47,7 @@ export class DeviceSearch {
     // guess.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
-    const hits = await this.#find(keys, () => this.#ask(keys));
+    const hits = await this.#find(keys, () => this.#queryNodes(keys));
     const refs = hits
       .toSorted((one, other) => rank(one) - rank(other) || one.revision - other.revision)
       .map(({ name }) => nameToRef(name));
@@ -57,7 +57,7 @@ export class DeviceSearch {
   /** Finds the devices that have this token. */
   async findByToken(token: string, tenant: string | undefined): Promise<readonly DeviceRef[]> {
     const key = tokenKey(this.#deps.secrets, token, tenant);
-    const hits = await this.#find([key], () => this.#askForToken(key));
+    const hits = await this.#find([key], () => this.#queryToken(key));
     return [...new Set(hits.map(({ name }) => name))].map(nameToRef);
   }
 
@@ -65,16 +65,16 @@ export class DeviceSearch {
    * Batches and rate-limits token queries. Unauthenticated clients send tokens, so the number of queries must not grow
    * with the number of logins.
    */
-  async #askForToken(key: string): Promise<Found> {
+  async #queryToken(key: string): Promise<SearchResult> {
     const { clock } = this.#context;
     if (this.#next === undefined) {
       this.#tokenRate.spend(1, clock.now());
       const waitMs = this.#tokenRate.waitMs(clock.now());
-      if (waitMs === 0) return this.#ask([key]);
+      if (waitMs === 0) return this.#queryNodes([key]);
       const keys = new Set<string>();
       const found = sleep(clock, waitMs).then(() => {
         this.#next = undefined;
-        return this.#ask([...keys]);
+        return this.#queryNodes([...keys]);
       });
       this.#next = { keys, found };
     }
@@ -85,21 +85,21 @@ export class DeviceSearch {
     return { hits: hits.filter((hit) => hit.key === key), isFinal };
   }
 
-  async #ask(keys: readonly string[]): Promise<Found> {
+  async #queryNodes(keys: readonly string[]): Promise<SearchResult> {
     const { holders, slots } = this.#deps;
     const { asked, hasOldNodes } = holders.search(keys);
-    const answers = (await Promise.allSettled(asked)).flatMap((result) => {
+    const responses = (await Promise.allSettled(asked)).flatMap((result) => {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
       return result.status === 'rejected' ? [] : [result.value];
     });
     // A node of an earlier release never responds to a search, and its devices must not wait for it.
-    const isFinal = hasOldNodes || answers.reduce((sum, answer) => sum + answer.slots, 0) >= slots;
-    return { hits: answers.flatMap((answer) => answer.hits), isFinal };
+    const isFinal = hasOldNodes || responses.reduce((sum, response) => sum + response.slots, 0) >= slots;
+    return { hits: responses.flatMap((response) => response.hits), isFinal };
   }
 
-  async #find(keys: readonly string[], ask: () => Promise<Found>): Promise<readonly IndexHit[]> {
+  async #find(keys: readonly string[], query: () => Promise<SearchResult>): Promise<readonly IndexHit[]> {
     for (let round = 1; ; round += 1) {
-      const { hits, isFinal } = await ask();
+      const { hits, isFinal } = await query();
       const entered = new Set(hits.filter(({ isEntered }) => isEntered).map(({ key }) => key));
       if (isFinal || keys.every((key) => entered.has(key))) return hits;
       if (round === roundsMax) throw new ClusterError('unavailable', 'a part of the device directory is out of reach');
@@ -111,6 +111,6 @@ export class DeviceSearch {
 /** Maximum number of attempts. Slots are briefly without an owner after a start, and while they move. */
 const roundsMax = 8;
 const pauseMs = 100;
-const tokenQuestionsPerSecond = 20;
+const tokenQueriesPerSecond = 20;
 /** Maximum number of tokens in one query. */
 const tokensMax = 1000;

@@ -73,7 +73,7 @@ export class DeviceVisits {
     if (incumbent === undefined || !members.has(incumbent.node)) return this.#search(visit);
     return visit.reply === undefined && clock.now() < incumbent.until
       ? 'elsewhere'
-      : this.#askAgain(incumbent.node, visit);
+      : this.#recheckIncumbent(incumbent.node, visit);
   }
 
   /** Handles a visit from another node's `find`, and returns whether this node retains the device. */
@@ -91,25 +91,26 @@ export class DeviceVisits {
    * Checks again with the known holder. If it is only slow, it retains the device. Otherwise any pause of that node
    * would let a steadily reporting visitor disconnect the device.
    */
-  async #askAgain(node: string, visit: Visit): Promise<Whereabouts> {
-    const keeps = this.#peers.visit(node, visit).catch((error: unknown) => {
+  async #recheckIncumbent(node: string, visit: Visit): Promise<Whereabouts> {
+    const retains = this.#peers.visit(node, visit).catch((error: unknown) => {
       reportRetry(this.#context, error);
       return false;
     });
-    if (!(await endsInTime(this.#context.clock, answerMs, keeps)) || (await keeps)) return this.#remember(node, visit);
+    if (!(await endsInTime(this.#context.clock, responseTimeoutMs, retains)) || (await retains))
+      return this.#remember(node, visit);
     this.#incumbents.delete(keyOf(visit));
     return this.#search(visit);
   }
 
   #search(visit: Visit): Promise<Whereabouts> {
-    return this.#within(answerMs, visit, this.#askNodes(visit)).catch((error: unknown) => {
+    return this.#within(responseTimeoutMs, visit, this.#queryNodes(visit)).catch((error: unknown) => {
       reportRetry(this.#context, error);
       return 'here';
     });
   }
 
-  async #askNodes(visit: Visit): Promise<Whereabouts> {
-    const holder = await this.#within(recordMs, visit, this.#readHolder(visit)).catch(async (error: unknown) => {
+  async #queryNodes(visit: Visit): Promise<Whereabouts> {
+    const holder = await this.#within(recordTimeoutMs, visit, this.#readHolder(visit)).catch(async (error: unknown) => {
       reportRetry(this.#context, error);
       const node = await this.#peers.findHolder(visit.name);
       return node === undefined ? 'nowhere' : { node };
@@ -126,13 +127,14 @@ export class DeviceVisits {
   }
 
   #remember(node: string, visit: Visit): 'elsewhere' {
-    if (visit.isMessage) this.#incumbents.set(keyOf(visit), { node, until: after(this.#context.clock.now(), knownMs) });
+    if (visit.isMessage)
+      this.#incumbents.set(keyOf(visit), { node, until: after(this.#context.clock.now(), incumbentCacheMs) });
     return 'elsewhere';
   }
 
-  #within<T>(timeoutMs: number, { name }: Visit, answer: Promise<T>): Promise<T> {
+  #within<T>(timeoutMs: number, { name }: Visit, response: Promise<T>): Promise<T> {
     const late = (): Error => new Error(`no answer about device ${name} in ${timeoutMs} ms`);
-    return within(this.#context.clock, timeoutMs, answer, late);
+    return within(this.#context.clock, timeoutMs, response, late);
   }
 }
 
@@ -140,7 +142,7 @@ function keyOf({ name, clientId }: Visit): string {
   return `${name}\0${clientId}`;
 }
 
-const answerMs = 500;
-/** Timeout for reading the record. The rest of `answerMs` is left for querying all nodes. */
-const recordMs = 250;
-const knownMs = 500;
+const responseTimeoutMs = 500;
+/** Timeout for reading the record. The rest of `responseTimeoutMs` is left for querying all nodes. */
+const recordTimeoutMs = 250;
+const incumbentCacheMs = 500;

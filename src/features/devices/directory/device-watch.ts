@@ -7,7 +7,7 @@ import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './dev
 import { findStateName } from './device-name.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 import { forgetS } from './record-sweeper.js';
 import { Rounds } from './rounds.js';
 
@@ -65,7 +65,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     );
     const slots =
       filter.devices === undefined ? owners.slots : [...new Set(filter.devices.map((name) => owners.slotOf(name)))];
-    this.#rounds = new Rounds(context, 500, () => forEachAtOnce(slots, 8, (slot) => this.#compare(slot)));
+    this.#rounds = new Rounds(context, 500, () => forEachConcurrently(slots, 8, (slot) => this.#compare(slot)));
     this.#rounds.restart(0);
     this.#all = all.add(this);
     this.#abort = signal && new AbortListener(signal);
@@ -81,7 +81,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       for (const watched of this.#changed) {
         this.#changed.delete(watched);
         if (watched.told === watched.event.state) continue;
-        const { version: _version, epoch: _epoch, wanted: _wanted, ...rest } = watched.event;
+        const { version: _version, epoch: _epoch, wanted: _desired, ...rest } = watched.event;
         const { labels: _labels, parent: _parent, ...value } = rest;
         watched.told = value.state;
         return { done: false, value };
@@ -114,8 +114,8 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     if (!isStateEvent(event)) return;
     const slot = this.#owners.slotOf(event.device);
     const known = this.#slots.get(slot)?.get(event.device);
-    const isWanted = matches(this.#filter, event);
-    if (!isWanted && known === undefined) return;
+    const isSelected = matches(this.#filter, event);
+    if (!isSelected && known === undefined) return;
     this.#digests.delete(slot);
     // Verify a suspicious event with the owner. A lower version can be valid, if an owner with a slow clock has
     // recreated the record.
@@ -124,7 +124,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     }
     this.#arrivals += 1;
     // A device that no longer matches the filter is reported as `unknown`, without further details.
-    this.#set(slot, isWanted ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
+    this.#set(slot, isSelected ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
       this.#arrivals;
   }
 
@@ -147,7 +147,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   }
 
   async #compare(slot: number): Promise<void> {
-    const begun = this.#arrivals;
+    const arrivalsAtStart = this.#arrivals;
     const found = new Set<string>();
     let digest: number | undefined;
     for (let after: string | undefined = ''; after !== undefined;) {
@@ -165,21 +165,22 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
         const watched = this.#slots.get(slot)?.get(event.device);
         if (this.#isMistaken(event, watched)) continue;
         found.add(event.device);
-        if (watched === undefined || watched.arrival <= begun || event.version > watched.event.version) {
+        if (watched === undefined || watched.arrival <= arrivalsAtStart || event.version > watched.event.version) {
           this.#set(slot, event);
         }
       }
       after = page.states[statesPerPage - 1]?.device;
     }
-    if (this.#settle(slot, found, begun) && digest !== undefined) this.#digests.set(slot, digest);
+    if (this.#settle(slot, found, arrivalsAtStart) && digest !== undefined) this.#digests.set(slot, digest);
     else this.#digests.delete(slot);
   }
 
   /** Handles the watched devices that the owner did not list. Returns false if the slot must be read again. */
-  #settle(slot: number, found: ReadonlySet<string>, begun: number): boolean {
+  #settle(slot: number, found: ReadonlySet<string>, arrivalsAtStart: number): boolean {
     let isSettled = true;
     for (const [name, watched] of this.#slots.get(slot) ?? []) {
-      if (watched.arrival > begun || (!found.has(name) && !this.#settleMissing(slot, watched))) isSettled = false;
+      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#settleMissing(slot, watched)))
+        isSettled = false;
     }
     return isSettled;
   }

@@ -17,10 +17,10 @@ export function createDirectoryBudget(clock: Clock): TurnBudget {
   return new TurnBudget(clock, devicesPerTurn, { background });
 }
 
-/** Processes all items with a concurrency of `width`. Rejects with the first error, after all items were tried. */
-export async function forEachAtOnce<T>(
+/** Processes all items with a concurrency of `concurrency`. Rejects with the first error, after all items were tried. */
+export async function forEachConcurrently<T>(
   items: readonly T[],
-  width: number,
+  concurrency: number,
   work: (item: T) => Promise<void>,
 ): Promise<void> {
   const rest = items.values();
@@ -28,6 +28,6 @@ export async function forEachAtOnce<T>(
   const run = async (): Promise<void> => {
     for (const item of rest) await work(item).catch((error: unknown) => errors.push(error));
   };
-  await Promise.all(Array.from({ length: Math.min(width, items.length) }, run));
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, run));
   if (errors.length > 0) throw errors[0];
 }

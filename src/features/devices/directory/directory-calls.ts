@@ -2,10 +2,10 @@ import type { SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
 import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.js';
-import type { Wish, WishChange } from '../wanted/machine/wish.js';
+import type { DesiredSpec, DesiredChange } from '../wanted/machine/wish.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
-import type { DeviceRecord, KeptCommand } from './device-record.js';
+import type { DeviceRecord, QueuedCommand } from './device-record.js';
 
 /** A change of one device, which a node sends to the owner of its record. */
 export interface DirectoryUpdate {
@@ -60,7 +60,7 @@ export interface OwnerCalls {
     },
   ];
   /** Changes the desired values of the device. */
-  readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
+  readonly want: [DesiredChange, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly secret: [SecretChange, { readonly refusal?: string }];
   readonly tryPut: [DeviceEntry, DevicePutTrial];
@@ -68,7 +68,7 @@ export interface OwnerCalls {
   /** Reports that the device has declared itself offline, at a node that does not hold it. */
   readonly leave: [undefined, void];
   /** Queues a command. */
-  readonly keep: [KeptCommand, undefined];
+  readonly keep: [QueuedCommand, undefined];
   /** Cancels the queued command with this id. */
   readonly cancel: [string, void];
   /** Applies updates to the devices of one slot, and returns the sessions that the sender must end. */

@@ -2,23 +2,23 @@ import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
-import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
+import { applyClaim, type Claim, judgeClaim } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
-import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
+import { type DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
 import { type Activity, findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
-import { judgeOrigin, unknownOriginText } from './backups/update-origin.js';
+import { judgeOrigin, unknownOriginMessage } from './backups/update-origin.js';
 import { CommandSender } from './command-sender.js';
-import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
+import { changeEntry, invalidatesLogins, weighEntry } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, mapValues, noRecord } from './device-record.js';
 import type { DirectoryUpdate, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import { listEntryChanges } from './entry-changes.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { roleName } from './idle-records.js';
-import { KeptCommands } from './kept/kept-commands.js';
+import { CommandQueue } from './kept/kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
-import { bytesPerDevice, forEachAtOnce } from './directory-budget.js';
+import { bytesPerDevice, forEachConcurrently } from './directory-budget.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';
@@ -68,12 +68,12 @@ export class DirectoryOwner implements Owners {
   onOrphan: (name: string, claim: Claim) => void = () => undefined;
   /** Changes the desired values of a device. The desired state module sets this when it is loaded. */
   changeDesiredValues: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
-    Promise.reject(wishesOutOfReach());
-  readonly #wanted: WantedGate;
+    Promise.reject(desiredUnavailableError());
+  readonly #desiredGate: DesiredStateLoader;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
-  readonly #kept: KeptCommands;
+  readonly #commandQueue: CommandQueue;
   readonly #secrets: OwnedSecrets;
   readonly #sweeper: RecordSweeper;
   readonly #refusals: RecentRefusals;
@@ -81,12 +81,15 @@ export class DirectoryOwner implements Owners {
   readonly #slotKeys = new Map<number, string>();
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
-    get: async ({ key, slot }, wish) => ({
-      ...(wish?.withWanted === true && { ...(await this.#readWanted(key)), refused: this.#refusals.find(key) }),
-      record: toAnswer(this.#records.read(key), wish, this.#deps.wire),
+    get: async ({ key, slot }, request) => ({
+      ...(request?.withWanted === true && {
+        ...(await this.#readDesiredState(key)),
+        refused: this.#refusals.find(key),
+      }),
+      record: toGetResponse(this.#records.read(key), request, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
-    want: async ({ key }, change) => this.#wanted.open().then(() => this.changeDesiredValues(key, change)),
+    want: async ({ key }, change) => this.#desiredGate.open().then(() => this.changeDesiredValues(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     tryPut: async ({ key }, change) => this.#tryPut(key, change),
@@ -95,9 +98,9 @@ export class DirectoryOwner implements Owners {
     keep: async ({ key, body }, command) => {
       // The cost is higher, because the command is validated and encoded twice.
       await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
-      return this.#kept.keep(key, command);
+      return this.#commandQueue.keep(key, command);
     },
-    cancel: ({ key }, id) => this.#kept.cancel(key, id),
+    cancel: ({ key }, id) => this.#commandQueue.cancel(key, id),
     tell: (_call, updates) => this.applyUpdates(updates),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),
@@ -105,8 +108,8 @@ export class DirectoryOwner implements Owners {
     states: ({ slot }, input) => this.queries.states(slot, input),
   };
 
-  constructor(context: DirectoryContext, deps: OwnerDeps, wanted: WantedGate) {
-    this.#wanted = wanted;
+  constructor(context: DirectoryContext, deps: OwnerDeps, desired: DesiredStateLoader) {
+    this.#desiredGate = desired;
     const { placement, wire, slots, holders } = deps;
     this.#context = context;
     this.#deps = deps;
@@ -134,10 +137,10 @@ export class DirectoryOwner implements Owners {
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
     this.#refusals = new RecentRefusals(context.clock);
-    this.queries = new SlotQueries(this.#records, context.throttle, wanted, this.#refusals);
-    this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
+    this.queries = new SlotQueries(this.#records, context.throttle, desired, this.#refusals);
+    this.#commandQueue = new CommandQueue(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, {
-      onQueuedCommands: (name) => this.#kept.wake(name),
+      onQueuedCommands: (name) => this.#commandQueue.wake(name),
       onOrphan: (name, claim) => this.onOrphan(name, claim),
     });
     this.#sweeper.restart();
@@ -179,7 +182,7 @@ export class DirectoryOwner implements Owners {
 
   stop(): void {
     this.#sweeper.stop();
-    this.#kept.stop();
+    this.#commandQueue.stop();
     this.#context.dataKeys.holders.delete(this.#secrets);
   }
 
@@ -205,11 +208,11 @@ export class DirectoryOwner implements Owners {
    * Reads the desired state. A version is stored before anyone sees it, so that it can never be reused for other
    * values.
    */
-  async #readWanted(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
+  async #readDesiredState(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
     const records = this.#records;
-    await this.#wanted.starting;
+    await this.#desiredGate.starting;
     const { reviewer } = records;
-    if (reviewer === undefined) return this.#wanted.isOpen ? {} : { wanted: null };
+    if (reviewer === undefined) return this.#desiredGate.isOpen ? {} : { wanted: null };
     const before = records.read(name);
     const { wanted = null, isStored } = reviewer.describe(name, before);
     if (isStored) return { wanted };
@@ -228,10 +231,10 @@ export class DirectoryOwner implements Owners {
     const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
     await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
-    else if (!isEmpty(before) && endsLogins(present, entry)) {
-      const told = await this.#deps.holders.revoke(name, 'has a new secret');
+    else if (!isEmpty(before) && invalidatesLogins(present, entry)) {
+      const revokedNodes = await this.#deps.holders.revoke(name, 'has a new secret');
       // A node of an earlier release cannot revoke logins, so disconnect the device instead.
-      if (!told.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');
+      if (!revokedNodes.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');
     }
     if (before.entry !== undefined) return 'changed';
     this.#context.count('registered');
@@ -279,7 +282,7 @@ export class DirectoryOwner implements Owners {
   async applyUpdates(updates: readonly DirectoryUpdate[]): Promise<readonly Eviction[]> {
     const evictions: Eviction[] = [];
     const parts = splitUpdates(updates, (name) => this.#records.weigh(name));
-    await forEachAtOnce(parts, parts.length, async (part) => {
+    await forEachConcurrently(parts, parts.length, async (part) => {
       await this.#context.throttle.awaitTurn(part.updates.length + part.weight);
       await this.#writeUpdates(part.updates, evictions);
     });
@@ -300,7 +303,7 @@ export class DirectoryOwner implements Owners {
     }
     const updates = [...byName.values()];
     await this.#records.write(updates);
-    for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
+    for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#commandQueue.wake(name);
   }
 
   #addUpdate(record: DeviceRecord, update: DirectoryUpdate, evictions: Eviction[]): DeviceRecord {
@@ -334,14 +337,14 @@ export class DirectoryOwner implements Owners {
 
   #isOutdated(update: DirectoryUpdate, record: DeviceRecord): boolean {
     const origin = judgeOrigin(update, record, this.#context.clock.wallMs());
-    if (origin === 'unknown') this.onDrop(update.name, unknownOriginText);
+    if (origin === 'unknown') this.onDrop(update.name, unknownOriginMessage);
     return origin !== 'present';
   }
 
   #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
     const present = record.claim;
-    const ruling = ruleOn(present, claim, this.#isLive);
+    const ruling = judgeClaim(present, claim, this.#isLive);
     const isDisabled = record.entry?.disabled === true;
     if (session !== undefined && (isDisabled || ruling === 'superseded')) {
       evictions.push({ name, session, version: present?.version ?? 0, reason: isDisabled ? 'kicked' : 'moved' });
@@ -379,13 +382,13 @@ export class DirectoryOwner implements Owners {
  * Strips a record for a `get` response. Command inputs and outcomes can be most of its size, and only the owner sends
  * queued commands.
  */
-function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: DirectoryWire): DeviceRecord {
+function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire: DirectoryWire): DeviceRecord {
   if ((record.kept ?? record.ended) === undefined) return record;
-  const kept = record.kept?.map((command) => ({ ...command, input: undefined }));
+  const queued = record.kept?.map((command) => ({ ...command, input: undefined }));
   // An otherwise empty record retains its outcomes, because only they distinguish it from the tombstone of a removed
   // device.
-  const ended = record.ended?.filter(([id]) => wish === undefined || isEmpty(record) || id === wish.outcomeOf);
-  return mapValues({ ...record, kept, ended }, (value) => wire.unpack(value));
+  const ended = record.ended?.filter(([id]) => request === undefined || isEmpty(record) || id === request.outcomeOf);
+  return mapValues({ ...record, kept: queued, ended }, (value) => wire.unpack(value));
 }
 
 /**

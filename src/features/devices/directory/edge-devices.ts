@@ -46,7 +46,7 @@ export class EdgeDevices {
    */
   readonly #waiting = new Map<string, () => void>();
   /** Devices whose latest values have been requested, by their names at the edge. */
-  readonly #asked = new Set<string>();
+  readonly #requestedDevices = new Set<string>();
   readonly #reports: BusSubscription;
   #cancelRetry: CancelTimer | undefined;
   #isEnded = false;
@@ -73,14 +73,15 @@ export class EdgeDevices {
     const name = findName(this.#atHub(own));
     if (name === undefined) return undefined;
     this.#takeState(name, own, item);
-    if (!this.#devices.has(name) || this.#asked.has(own) || !this.#edge.mayReport(nameToRef(own))) return undefined;
-    this.#asked.add(own);
+    if (!this.#devices.has(name) || this.#requestedDevices.has(own) || !this.#edge.mayReport(nameToRef(own)))
+      return undefined;
+    this.#requestedDevices.add(own);
     return { device: own, nowMs: this.#context.clock.wallMs() };
   }
 
   #takeValues(item: unknown): void {
     const [own, values] = [findName(readField(item, 'valuesOf')), readField(item, 'values')];
-    const name = own !== undefined && this.#asked.has(own) ? findName(this.#atHub(own)) : undefined;
+    const name = own !== undefined && this.#requestedDevices.has(own) ? findName(this.#atHub(own)) : undefined;
     if (name === undefined || !this.#devices.has(name) || !Array.isArray(values)) return;
     const nowMs = this.#context.clock.wallMs();
     for (const one of values.slice(0, propertiesMax)) {
@@ -108,7 +109,7 @@ export class EdgeDevices {
     // An online device already counts towards the quota, even if an earlier connection of this edge reported it.
     if (this.#held.find(name)?.edge === this.#edge.name || this.#hasCapacity()) return this.#attach(name, own, via);
     this.#waiting.set(name, () => this.#attach(name, own, via));
-    this.#planRetry();
+    this.#scheduleRetry();
   }
 
   /** Attaches the oldest waiting device. Returns false if none is waiting, or if there is no capacity. */
@@ -119,7 +120,7 @@ export class EdgeDevices {
     return true;
   }
 
-  #planRetry(): void {
+  #scheduleRetry(): void {
     const { clock } = this.#context;
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => void this.#retry());
   }
@@ -127,7 +128,7 @@ export class EdgeDevices {
   async #retry(): Promise<void> {
     while (this.#admitNext()) await this.#context.throttle.awaitTurn(1);
     this.#cancelRetry = undefined;
-    if (this.#waiting.size > 0) this.#planRetry();
+    if (this.#waiting.size > 0) this.#scheduleRetry();
   }
 
   #hasCapacity(): boolean {

@@ -35,7 +35,7 @@ export class EndedLogins {
     this.#deps = deps;
     this.#sinceMs = deps.clock.wallMs();
     this.#unlisten = deps.links.listen(({ kind, link: { peer } }) => {
-      if (kind === 'up' && peer.role === 'peer') this.#plan(peer.name, after(deps.clock.now(), tryMs));
+      if (kind === 'up' && peer.role === 'peer') this.#schedule(peer.name, after(deps.clock.now(), tryMs));
     });
   }
 
@@ -56,27 +56,27 @@ export class EndedLogins {
     this.#cancel?.();
   }
 
-  #plan(node: string, until: MonotonicMs): void {
+  #schedule(node: string, until: MonotonicMs): void {
     if (this.#isStopped || this.#deps.clock.now() >= until) return;
     this.#due.set(node, until);
-    this.#cancel ??= every(this.#deps.clock, periodMs, () => this.#askAll());
+    this.#cancel ??= every(this.#deps.clock, periodMs, () => this.#queryAll());
   }
 
-  #askAll(): void {
+  #queryAll(): void {
     const due = [...this.#due];
     this.#due.clear();
     this.#cancel?.();
     this.#cancel = undefined;
-    for (const [node, until] of due) void this.#ask(node, until);
+    for (const [node, until] of due) void this.#queryNode(node, until);
   }
 
-  async #ask(node: string, until: MonotonicMs): Promise<void> {
+  async #queryNode(node: string, until: MonotonicMs): Promise<void> {
     const { holders, logger, onMissed } = this.#deps;
     const all = await holders.endedSince(node, this.#sinceMs - clockErrorMs).catch((error: unknown) => {
       logger.debug('a node has not said which logins of devices have ended', { node, error });
     });
     // Retry, because a peer's services become known shortly after its link.
-    if (all === undefined) return this.#plan(node, until);
+    if (all === undefined) return this.#schedule(node, until);
     for (const ended of all) if (this.add(ended)) onMissed(ended);
   }
 }

@@ -4,7 +4,7 @@ import { secretNamesOf } from './sealed-secrets.js';
 /** The names of the fields in which two entries differ, such as `labels.site`. */
 export function listEntryChanges(before: DeviceEntry | undefined, after: DeviceEntry): readonly string[] {
   const named = (['labels', 'settings', 'secrets'] as const).flatMap((part) => {
-    const [old, now] = [toTexts(before?.[part]), toTexts(after[part])];
+    const [old, now] = [toJsonStrings(before?.[part]), toJsonStrings(after[part])];
     const names =
       part === 'secrets'
         ? secretNamesOf({ ...before?.secrets, ...after.secrets })
@@ -14,6 +14,6 @@ export function listEntryChanges(before: DeviceEntry | undefined, after: DeviceE
   return [...(['parent', 'disabled'] as const).filter((field) => before?.[field] !== after[field]), ...named];
 }
 
-function toTexts(fields: object = {}): ReadonlyMap<string, string> {
+function toJsonStrings(fields: object = {}): ReadonlyMap<string, string> {
   return new Map(Object.entries(fields).map(([name, value]) => [name, JSON.stringify(value)]));
 }

@@ -18,9 +18,9 @@ import type {
 } from '../api.js';
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
-import { type Applicant, DeviceLogins, type Register } from './device-logins.js';
+import { type LoginApplicant, DeviceLogins, type Register } from './device-logins.js';
 import { findCapturedName, findName, nameToRef, refToName } from './device-name.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 import type { Owners } from './directory-calls.js';
 import type { LastRoute, Removal } from './holders.js';
 import { findRemovedRecords } from './removed-records.js';
@@ -134,7 +134,7 @@ export class GatewayHost {
   login(
     device: DeviceRef,
     verify: (secrets: Readonly<Record<string, string>>) => boolean,
-    more?: Pick<Applicant, 'secretName' | 'onProof'>,
+    more?: Pick<LoginApplicant, 'secretName' | 'onProof'>,
   ): Promise<DeviceVerdict> {
     return this.#logins.decide({ device, verify, ...more });
   }
@@ -189,13 +189,13 @@ export class GatewayHost {
   }
 
   /** Sends a command to a device that this node holds. Resolves with `undefined` if it does not hold the device. */
-  command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+  command(name: string, order: OutgoingCommand, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
     return traceCommand(this.#context.bus.tracing, { kind: 'server', name, order }, () =>
       this.#command(name, order, caller),
     );
   }
 
-  async #command(name: string, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+  async #command(name: string, order: OutgoingCommand, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
     const held = this.held.find(name);
     if (held === undefined) return undefined;
     if (held.state === 'silent') return failure('silent', `device ${name} has sent nothing for ${held.quietMs} ms`);
@@ -206,7 +206,12 @@ export class GatewayHost {
    * Sends a command to a connectionless device. Resolves with `undefined` if no client at this node accepts its
    * commands.
    */
-  relay(name: string, route: LastRoute, order: Order, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
+  relay(
+    name: string,
+    route: LastRoute,
+    order: OutgoingCommand,
+    caller: CancelToken,
+  ): Promise<DeviceCommandOutcome | undefined> {
     return this.#send(name, order, caller, (command) => this.#relay(name, route, command));
   }
 
@@ -220,7 +225,7 @@ export class GatewayHost {
 
   async #send(
     name: string,
-    order: Order,
+    order: OutgoingCommand,
     caller: CancelToken,
     run: (command: PortCommand) => Promise<unknown> | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
@@ -280,7 +285,7 @@ export class GatewayHost {
    */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
     const held = this.#findCommanded(event.topic);
-    if (held === undefined) return noAnswers();
+    if (held === undefined) return noReplies();
     const name = segmentToText(event.captures['name'] ?? '');
     const { value: input, headers, source: node } = event;
     const wait = headers['wait'] === 'sent' ? 'sent' : 'replied';
@@ -307,8 +312,8 @@ export class GatewayHost {
   }
 }
 
-function noAnswers(): AsyncIterable<never> {
-  const answers = new PushQueue<never>();
-  answers.end();
-  return answers;
+function noReplies(): AsyncIterable<never> {
+  const replies = new PushQueue<never>();
+  replies.end();
+  return replies;
 }

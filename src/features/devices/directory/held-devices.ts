@@ -7,14 +7,14 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
 import { createOrder, type ReportOrder } from '../api/machine/report-order.js';
-import type { AttachedDevice, DeviceLogEntry, DevicePort, KeptReport } from '../api.js';
+import type { AttachedDevice, DeviceLogEntry, DevicePort, ValidatedReport } from '../api.js';
 import { ClockLag } from './clock-lag.js';
 import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { UpdateOutbox } from './update-outbox.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 
@@ -70,13 +70,13 @@ const concurrentMs = 1000;
 const givesWayUs = 1_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
-const firstAnswerMs = 5000;
+const firstResponseMs = 5000;
 
 /**
  * Fraction of `onlineFor` by which a claim is extended, so that few messages need a new claim. After a crash, a device
  * becomes silent that much later.
  */
-const spareShare = 0.25;
+const claimExtensionShare = 0.25;
 
 /**
  * Tracks the devices that this node holds, publishes their `online` and `offline` events, and keeps their records up to
@@ -117,7 +117,7 @@ export class HeldDevices {
     this.outbox = new UpdateOutbox(context, owners, this);
     this.#log = new LimitedLog(context.logger, context.clock);
     this.#rounds = new Rounds(context, 500, () =>
-      forEachAtOnce([...this.#slots], 16, (slot) => this.#compare(...slot)),
+      forEachConcurrently([...this.#slots], 16, (slot) => this.#compare(...slot)),
     );
   }
 
@@ -148,7 +148,7 @@ export class HeldDevices {
       this.onMessage(held);
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
-      this.#assert(held);
+      this.#claimAndAnnounce(held);
     }
     return new DeviceHandle(this, held, slot);
   }
@@ -173,7 +173,7 @@ export class HeldDevices {
     held.connection = this.versions.next(clock.wallMs());
     // Renumber pending values only if a wrong clock has made them look old. Otherwise they really are old, as after a
     // pause of this node.
-    const isNew = clock.now() < after(held.openedAt, firstAnswerMs);
+    const isNew = clock.now() < after(held.openedAt, firstResponseMs);
     if (isNew && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
 
@@ -185,8 +185,8 @@ export class HeldDevices {
     if (this.#isStopped || this.find(name) !== undefined) return;
     const { clock } = this.#context;
     const { session = 0, version, untilMs = 0, sinceMs, clientId = '', via, topic } = claim;
-    const heardMs = Math.min(claim.heardMs ?? version / 1000, untilMs, clock.wallMs());
-    const onlineForMs = untilMs - heardMs;
+    const lastSeenMs = Math.min(claim.heardMs ?? version / 1000, untilMs, clock.wallMs());
+    const onlineForMs = untilMs - lastSeenMs;
     const port: DevicePort = {
       clientId,
       remote: '',
@@ -200,7 +200,7 @@ export class HeldDevices {
       ...this.#create(nameToRef(name), port, undefined),
       onlineForMs,
       quietMs: onlineForMs,
-      heardAt: toMonotonicMs(clock.now() + heardMs - clock.wallMs()),
+      heardAt: toMonotonicMs(clock.now() + lastSeenMs - clock.wallMs()),
       isConnected: false,
       isAdopted: true,
       // A slightly older session, because the other node may only be partitioned, and should then retain the device.
@@ -281,17 +281,17 @@ export class HeldDevices {
     if (session === undefined) held.session = 0;
     // Start a new connection number, because the other node may have received reports in the meantime.
     held.connection = 0;
-    this.#assert(held);
+    this.#claimAndAnnounce(held);
   }
 
   /** Sends the owner a claim for a device that this node does not hold. Returns the claim's version. */
-  release(name: string, facts: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
+  release(name: string, claimFields: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
     const { clock, self } = this.#context;
     const sinceMs = clock.wallMs();
     const version = this.versions.next(sinceMs);
     this.outbox.claim(
       name,
-      withoutUndefined({ node: self.name, epoch: self.epoch, version, sinceMs, ...facts }),
+      withoutUndefined({ node: self.name, epoch: self.epoch, version, sinceMs, ...claimFields }),
       mayReturn,
     );
     return version;
@@ -403,13 +403,13 @@ export class HeldDevices {
     this.#claim(held);
   }
 
-  #claim(held: HeldDevice, spare = spareShare): void {
+  #claim(held: HeldDevice, extensionShare = claimExtensionShare): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
     held.session ||= held.version - (held.port.givesWay === true ? givesWayUs : 0);
     held.connection ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
-    if (onlineForMs !== undefined) held.renewAt = held.heardAt + spare * onlineForMs;
+    if (onlineForMs !== undefined) held.renewAt = held.heardAt + extensionShare * onlineForMs;
     const state = held.state === 'silent' ? 'silent' : 'online';
     const claim: Claim = {
       state,
@@ -431,7 +431,7 @@ export class HeldDevices {
   }
 
   /** Sends a new claim, and publishes `online`. */
-  #assert(held: HeldDevice): void {
+  #claimAndAnnounce(held: HeldDevice): void {
     this.#claim(held);
     const { version, session, port, ref } = held;
     this.#announce(held, onlineTopic(ref), {
@@ -453,9 +453,14 @@ export class HeldDevices {
     this.#remove(held);
     this.log(name, 'disconnected', reason);
     const ownState = reason === 'silent' ? 'silent' : 'offline';
-    const facts = { state: edge === undefined ? ownState : 'unknown', reason, edge, via: parentOf(held) } as const;
+    const claimFields = {
+      state: edge === undefined ? ownState : 'unknown',
+      reason,
+      edge,
+      via: parentOf(held),
+    } as const;
     // After a move, this claim takes effect only if the other node fails before its own claim reaches the owner.
-    const version = this.release(name, facts, !finalReasons.has(reason));
+    const version = this.release(name, claimFields, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
     for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');
@@ -481,20 +486,20 @@ export class HeldDevices {
   async #compare(slot: number, devices: ReadonlyMap<string, HeldDevice>): Promise<void> {
     const { throttle, self, count } = this.#context;
     await throttle.awaitTurn(1 + devices.size / 50);
-    const asked = new Map(Array.from(devices, ([name, { version }]) => [name, hashVersion(name, version)]));
-    const unsent = new Set([...asked.keys()].filter((name) => this.outbox.hasClaim(name)));
-    const digest = [...asked.values()].reduce((sum, hash) => sum + hash, 0);
-    const answer = await this.#owners.call(slot, 'compare', { holder: hashHolder(self.name, self.epoch), digest });
-    if (answer === undefined) return;
-    const stored = new Map(answer);
-    for (const name of new Set([...asked.keys(), ...stored.keys()])) {
-      if (asked.get(name) === stored.get(name) || unsent.has(name)) continue;
+    const localHashes = new Map(Array.from(devices, ([name, { version }]) => [name, hashVersion(name, version)]));
+    const unsent = new Set([...localHashes.keys()].filter((name) => this.outbox.hasClaim(name)));
+    const digest = [...localHashes.values()].reduce((sum, hash) => sum + hash, 0);
+    const response = await this.#owners.call(slot, 'compare', { holder: hashHolder(self.name, self.epoch), digest });
+    if (response === undefined) return;
+    const stored = new Map(response);
+    for (const name of new Set([...localHashes.keys(), ...stored.keys()])) {
+      if (localHashes.get(name) === stored.get(name) || unsent.has(name)) continue;
       await throttle.awaitTurn(1);
       const held = devices.get(name);
-      if (this.outbox.hasClaim(name) || asked.get(name) !== (held && hashVersion(name, held.version))) continue;
+      if (this.outbox.hasClaim(name) || localHashes.get(name) !== (held && hashVersion(name, held.version))) continue;
       count('repaired');
       if (held === undefined) this.release(name, { state: 'offline', reason: 'lost' });
-      else this.#assert(held);
+      else this.#claimAndAnnounce(held);
     }
   }
 }
@@ -519,11 +524,11 @@ class DeviceHandle implements AttachedDevice {
     return this.#devices.nextOrder(this.#held, ownMs);
   }
 
-  keep(report: KeptReport): void {
+  keep(report: ValidatedReport): void {
     this.#devices.outbox.addReport(this.#held.name, report);
   }
 
-  offer(report: KeptReport): (isAccepted: boolean) => void {
+  offer(report: ValidatedReport): (isAccepted: boolean) => void {
     return this.#devices.outbox.offer(this.#held.name, report);
   }
 

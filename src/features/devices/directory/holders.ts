@@ -5,10 +5,10 @@ import { byMethod, findCapable, findMissingCapability } from '../../../host/capa
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 import type { Visit } from './device-visits.js';
 import type { Eviction, NodeCalls } from './directory-calls.js';
-import type { IndexAnswer } from './record-index.js';
+import type { IndexResult } from './record-index.js';
 import { type DeviceOverlap, overlapToKey } from './secrets/overlap-ends.js';
 
 /** Why the logins of a device are revoked. */
@@ -41,9 +41,9 @@ export interface LastRoute {
 export const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
   methods: {
-    command: call<{ readonly name: string; readonly order: Order }, DeviceCommandOutcome | undefined>(),
+    command: call<{ readonly name: string; readonly order: OutgoingCommand }, DeviceCommandOutcome | undefined>(),
     relay: call<
-      { readonly name: string; readonly order: Order; readonly route: LastRoute },
+      { readonly name: string; readonly order: OutgoingCommand; readonly route: LastRoute },
       DeviceCommandOutcome | undefined
     >(),
     evict: call<Eviction, boolean>(),
@@ -54,7 +54,7 @@ export const holderContract = defineService('scalebus.device-holder', {
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
     lastVersion: call<undefined, number>({ idempotent: true }),
-    search: call<readonly string[], IndexAnswer>(),
+    search: call<readonly string[], IndexResult>(),
     visit: call<Visit, boolean>(),
     refreshWishes: call<undefined>({ idempotent: true }),
     list: call<NodeCalls['list'][0], NodeCalls['list'][1]>(),
@@ -63,7 +63,7 @@ export const holderContract = defineService('scalebus.device-holder', {
 });
 
 /** Timeout of a call that a node can serve from memory. */
-const answerMs = 1000;
+const responseTimeoutMs = 1000;
 
 /**
  * Client for the holders, which are the nodes to which devices are connected. Its methods reject like any service call.
@@ -78,9 +78,14 @@ export class Holders {
   }
 
   /** Sends a command through a node. Resolves with `undefined` if that node does not hold the device. */
-  command(node: string, name: string, order: Order, signal?: AbortSignal): Promise<DeviceCommandOutcome | undefined> {
+  command(
+    node: string,
+    name: string,
+    order: OutgoingCommand,
+    signal?: AbortSignal,
+  ): Promise<DeviceCommandOutcome | undefined> {
     // The call has a longer timeout than the command, so that a silent device is not mistaken for a silent node.
-    const timeoutMs = order.timeoutMs + 2 * answerMs;
+    const timeoutMs = order.timeoutMs + 2 * responseTimeoutMs;
     return this.#client.command({ name, order }, withoutUndefined({ node, signal, timeoutMs }));
   }
 
@@ -95,12 +100,12 @@ export class Holders {
    */
   relay(
     node: string,
-    input: { readonly name: string; readonly order: Order; readonly route: LastRoute },
+    input: { readonly name: string; readonly order: OutgoingCommand; readonly route: LastRoute },
     signal?: AbortSignal,
   ): Promise<DeviceCommandOutcome | undefined> {
     return this.#client.relay(
       input,
-      withoutUndefined({ node, signal, timeoutMs: input.order.timeoutMs + 2 * answerMs }),
+      withoutUndefined({ node, signal, timeoutMs: input.order.timeoutMs + 2 * responseTimeoutMs }),
     );
   }
 
@@ -112,12 +117,15 @@ export class Holders {
   async revoke(name: string, reason: LoginEnd, overlap?: DeviceOverlap): Promise<readonly string[]> {
     const nodes = this.#nodesWith('revoke');
     const atMs = this.#node.parts.clock.wallMs();
-    const answers = await Promise.allSettled(
+    const responses = await Promise.allSettled(
       nodes.map((node) =>
-        this.#client.revoke({ name, reason, atMs, ...(overlap && { overlap }) }, { node, timeoutMs: answerMs }),
+        this.#client.revoke(
+          { name, reason, atMs, ...(overlap && { overlap }) },
+          { node, timeoutMs: responseTimeoutMs },
+        ),
       ),
     );
-    return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
+    return nodes.filter((_node, index) => responses[index]?.status === 'fulfilled');
   }
 
   /**
@@ -133,10 +141,10 @@ export class Holders {
    * rejects.
    */
   async refreshDesiredValues(): Promise<boolean> {
-    const asked = this.#nodesWith('refreshWishes').map((node) =>
-      this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * answerMs }),
+    const requests = this.#nodesWith('refreshWishes').map((node) =>
+      this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * responseTimeoutMs }),
     );
-    return (await Promise.allSettled(asked)).every(({ status }) => status === 'fulfilled');
+    return (await Promise.allSettled(requests)).every(({ status }) => status === 'fulfilled');
   }
 
   /** Lists the nodes that store device records, but do not support desired state. */
@@ -146,7 +154,7 @@ export class Holders {
 
   /** Checks whether a node retains a device that another client is trying to use. See `DeviceVisits`. */
   visit(node: string, visit: Visit): Promise<boolean> {
-    const options = { node, timeoutMs: answerMs };
+    const options = { node, timeoutMs: responseTimeoutMs };
     if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
     // Fallback for an older node, which could not accept the visit's reply.
     return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
@@ -182,14 +190,14 @@ export class Holders {
   async removals(names: readonly string[]): Promise<readonly Removal[]> {
     const nodes = this.#nodesWith('removals');
     const node = findRandom(this.#node.parts.random, nodes);
-    return node === undefined ? [] : this.#client.removals(names, { node, timeoutMs: 20 * answerMs });
+    return node === undefined ? [] : this.#client.removals(names, { node, timeoutMs: 20 * responseTimeoutMs });
   }
 
   /** Queries each node that supports it for its records with these index keys. */
-  search(keys: readonly string[]): { readonly asked: readonly Promise<IndexAnswer>[]; readonly hasOldNodes: boolean } {
+  search(keys: readonly string[]): { readonly asked: readonly Promise<IndexResult>[]; readonly hasOldNodes: boolean } {
     const nodes = this.#nodesWith('search');
-    const asked = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * answerMs }));
-    return { asked, hasOldNodes: nodes.length < this.#nodesWith('has').length };
+    const requests = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * responseTimeoutMs }));
+    return { asked: requests, hasOldNodes: nodes.length < this.#nodesWith('has').length };
   }
 
   /** Lists the nodes that support `lastVersion`. */
@@ -199,12 +207,12 @@ export class Holders {
 
   /** Fetches a node's `Versions.last`. */
   lastVersion(node: string): Promise<number> {
-    return this.#client.lastVersion(undefined, { node, timeoutMs: 5 * answerMs });
+    return this.#client.lastVersion(undefined, { node, timeoutMs: 5 * responseTimeoutMs });
   }
 
   /** Fetches the activity that a node has not yet sent to the record's owner. */
   activity(node: string, name: string): Promise<Activity> {
-    return this.#client.activity(name, { node, timeoutMs: answerMs });
+    return this.#client.activity(name, { node, timeoutMs: responseTimeoutMs });
   }
 
   /** Checks whether a node without the directory responds on a command topic. */
@@ -216,11 +224,11 @@ export class Holders {
   /** Queries all nodes, with a short timeout, for the one that holds a device. Never rejects. */
   find(name: string): Promise<string | undefined> {
     return new Promise((resolve) => {
-      const asked = this.#node.rpc.instances(holderContract).map(async ({ node }) => {
-        if (await this.#client.has(name, { node, timeoutMs: answerMs })) resolve(node);
+      const requests = this.#node.rpc.instances(holderContract).map(async ({ node }) => {
+        if (await this.#client.has(name, { node, timeoutMs: responseTimeoutMs })) resolve(node);
       });
       // Failures are ignored, because a node that does not respond could not send a command either.
-      void Promise.allSettled(asked).then(() => resolve(undefined));
+      void Promise.allSettled(requests).then(() => resolve(undefined));
     });
   }
 

@@ -5,7 +5,7 @@ import { commandTopic } from '../api/device-topic.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { nameToRef } from './device-name.js';
-import type { Order } from './device-record.js';
+import type { OutgoingCommand } from './device-record.js';
 import type { Holders } from './holders.js';
 import { notedHeader } from './note-command.js';
 import type { DirectoryContext } from './directory-context.js';
@@ -14,7 +14,7 @@ import type { DirectoryContext } from './directory-context.js';
 export async function requestOnBus(
   { context, holders }: { readonly context: DirectoryContext; readonly holders: Holders },
   name: string,
-  order: Order,
+  order: OutgoingCommand,
   signal: AbortSignal | undefined,
 ): Promise<DeviceCommandOutcome> {
   const { input, timeoutMs, wait } = order;

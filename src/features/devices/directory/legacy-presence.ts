@@ -17,10 +17,11 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     if (readField(value, 'version') !== undefined || readField(value, 'node') !== node || epoch === undefined) return;
     const name = findCapturedName(event.captures);
     if (name === undefined || isFromOtherCluster(event)) return;
-    const text = (field: string): string => String(readField(value, field)).slice(0, 200);
-    const facts = { node, epoch, isOld: true, clientId: text('clientId') };
-    if (topic.endsWith('/offline')) held.release(name, { ...facts, state: 'offline', reason: text('reason') }, true);
-    else held.release(name, { ...facts, state: 'online', session: held.versions.next(clock.wallMs()) });
+    const readString = (field: string): string => String(readField(value, field)).slice(0, 200);
+    const claimFields = { node, epoch, isOld: true, clientId: readString('clientId') };
+    if (topic.endsWith('/offline'))
+      held.release(name, { ...claimFields, state: 'offline', reason: readString('reason') }, true);
+    else held.release(name, { ...claimFields, state: 'online', session: held.versions.next(clock.wallMs()) });
   };
   const patterns = ['online', 'offline'].map((state) => `/device/{product}/{device}/${state}`);
   return bus.subscribe(patterns, onEvent, {

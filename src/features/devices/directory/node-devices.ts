@@ -43,7 +43,7 @@ import type {
   WantedValues,
   WantOptions,
 } from '../api.js';
-import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
+import { type RunningDesiredState, DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
 import type { OrderedValues } from '../api/machine/report-order.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
@@ -68,7 +68,7 @@ import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './legacy-presence.js';
 import { GatewayHost } from './gateway-host.js';
 import { type RecordIndex, tokenSecret } from './record-index.js';
-import { fullText, Registrations } from './registrations.js';
+import { tenantFullMessage, Registrations } from './registrations.js';
 import { SecretChanges } from './secrets/secret-changes.js';
 import type { SlotQueries } from './slot-queries.js';
 
@@ -79,11 +79,11 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
   /** Returns the `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
-  readonly loadDesiredState: () => Promise<(parts: WantedParts) => RunningWanted>;
+  readonly loadDesiredState: () => Promise<(parts: DesiredStateParts) => RunningDesiredState>;
 }
 
 /** The parts of the directory that the desired state module uses. */
-export interface WantedParts {
+export interface DesiredStateParts {
   readonly context: DirectoryContext;
   readonly deps: OwnerDeps;
   readonly owner: DirectoryOwner;
@@ -110,7 +110,7 @@ export class NodeDevices implements Devices {
   readonly host: GatewayHost;
   /** Serves the queries of other nodes about this node's records. */
   readonly queries: SlotQueries;
-  readonly desiredGate: WantedGate;
+  readonly desiredGate: DesiredStateLoader;
   readonly #sources: ListSources;
   readonly index: RecordIndex;
   readonly secrets: SecretChanges;
@@ -126,7 +126,7 @@ export class NodeDevices implements Devices {
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
     this.#context = context;
     this.#deps = deps;
-    this.desiredGate = new WantedGate(context, async () => {
+    this.desiredGate = new DesiredStateLoader(context, async () => {
       const start = await deps.loadDesiredState();
       return () => start({ context, deps, owner: this.#owner, put: (name) => this.put(name) });
     });
@@ -193,7 +193,7 @@ export class NodeDevices implements Devices {
    */
   async readDesiredForDevice(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
     const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
-    if (wanted === undefined && this.desiredGate.isOpen) throw wishesOutOfReach();
+    if (wanted === undefined && this.desiredGate.isOpen) throw desiredUnavailableError();
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
@@ -237,16 +237,16 @@ export class NodeDevices implements Devices {
     const result = await this.#registrations.put(name, { entry, bySelf: false });
     if (result !== 'full') return result;
     this.#context.count('refused');
-    throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
+    throw new ClusterError('overloaded', `the device is not added: ${tenantFullMessage}`, { ran: false });
   }
 
   async tryPut(device: DeviceName, given: DeviceEntry = {}): Promise<DevicePutTrial> {
     const name = toName(device);
     const entry = await this.#toChange(name, given);
-    const trial = await this.#owner.call(name, 'tryPut', entry);
-    const room = trial.result === 'added' ? await this.#registrations.findCapacity(name) : undefined;
-    if (room === undefined || room > 0) return room === undefined ? trial : { ...trial, room };
-    throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
+    const dryRun = await this.#owner.call(name, 'tryPut', entry);
+    const room = dryRun.result === 'added' ? await this.#registrations.findCapacity(name) : undefined;
+    if (room === undefined || room > 0) return room === undefined ? dryRun : { ...dryRun, room };
+    throw new ClusterError('overloaded', `the device is not added: ${tenantFullMessage}`, { ran: false });
   }
 
   export(filter?: DeviceExportFilter): AsyncIterable<ExportedDevice> {
@@ -473,9 +473,9 @@ export class NodeDevices implements Devices {
   #isSame(stored: string | undefined, given: string): boolean {
     const { secrets } = this.#deps;
     if (stored === undefined) return false;
-    const [wanted, sent] = [textToBytes(stored), textToBytes(given)];
-    const isAsLong = wanted.length === sent.length;
-    return secrets.isEqual(isAsLong ? wanted : sent, sent) && isAsLong;
+    const [expected, sent] = [textToBytes(stored), textToBytes(given)];
+    const isAsLong = expected.length === sent.length;
+    return secrets.isEqual(isAsLong ? expected : sent, sent) && isAsLong;
   }
 
   async #record(name: string): Promise<DeviceRecord> {

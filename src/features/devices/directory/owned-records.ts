@@ -38,7 +38,7 @@ const headsPerDevice = 100;
 /**
  * Size up to which a record has no extra cost. Most of a typical record is its activity, which is not decoded with it.
  */
-const usualBytes = 8192;
+const typicalRecordBytes = 8192;
 
 /** The device records that this node owns. Reading and writing throw `unavailable` for the records of other nodes. */
 export class OwnedRecords {
@@ -69,7 +69,7 @@ export class OwnedRecords {
    * that another node owns.
    */
   weigh(name: string): number {
-    return Math.max(0, this.#sizeOf(name) - usualBytes) / bytesPerDevice;
+    return Math.max(0, this.#sizeOf(name) - typicalRecordBytes) / bytesPerDevice;
   }
 
   /**
@@ -131,7 +131,7 @@ export class OwnedRecords {
     await writing;
     await context.throttle.awaitTurn(updates.length / 2);
     for (const { name, before, after } of revised) {
-      if (!isChanged(before, after) && !hasOtherWanted(before, after)) continue;
+      if (!isChanged(before, after) && !hasDesiredStateChanged(before, after)) continue;
       context.count('changed');
       this.#announceState(toStateEvent(name, after));
     }
@@ -168,7 +168,8 @@ export class OwnedRecords {
     const { name, before } = update;
     const after = this.reviewer?.revise(name, update.after) ?? update.after;
     const isSame = before.claim === after.claim && before.entry === after.entry && before.kept === after.kept;
-    if (isSame && !hasOtherWanted(before, after)) return after === update.after ? update : { name, before, after };
+    if (isSame && !hasDesiredStateChanged(before, after))
+      return after === update.after ? update : { name, before, after };
     const revision = Math.max(before.revision + 1, Math.floor(this.#context.clock.wallMs()) * 1000);
     return {
       name,
@@ -178,7 +179,7 @@ export class OwnedRecords {
   }
 }
 
-function hasOtherWanted({ sync: one }: DeviceRecord, { sync: other }: DeviceRecord): boolean {
+function hasDesiredStateChanged({ sync: one }: DeviceRecord, { sync: other }: DeviceRecord): boolean {
   return one?.version !== other?.version || one?.state !== other?.state;
 }
 

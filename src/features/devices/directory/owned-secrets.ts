@@ -5,7 +5,7 @@ import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';
 import { changeEntry } from './device-entry.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.js';
 
 /** Maximum number of records in one write. An entry has up to 16 KiB. */
@@ -56,7 +56,7 @@ export class OwnedSecrets implements SecretHolder {
   }
 
   async isConverted(key: string): Promise<boolean> {
-    for (const slot of this.#openSlots()) {
+    for (const slot of this.#listUnconvertedSlots()) {
       // Mark the slot before the scan, so that a change during the scan clears the mark.
       this.#converted.add(slot);
       let isDone = false;
@@ -69,29 +69,29 @@ export class OwnedSecrets implements SecretHolder {
       this.#keys.oldValues.tell();
       return false;
     }
-    return this.#openSlots().length === 0;
+    return this.#listUnconvertedSlots().length === 0;
   }
 
   async convert(key: string): Promise<boolean> {
     let hasWritten = false;
     // An unreadable record must not prevent the others from being encrypted.
-    const faults: unknown[] = [];
-    await forEachAtOnce(this.#openSlots(), 32, async (slot) => {
+    const errors: unknown[] = [];
+    await forEachConcurrently(this.#listUnconvertedSlots(), 32, async (slot) => {
       const names = await this.#findOld(slot, key);
       while (names.length > 0) {
         const some = names.splice(-recordsPerWrite);
         await this.#context.throttle.awaitTurn(some.length);
-        const changes = some.flatMap((name) => this.#toChange(name, key, faults));
+        const changes = some.flatMap((name) => this.#toChange(name, key, errors));
         if (changes.length === 0) continue;
         hasWritten = true;
         await this.#records.role.writeSlot(slot, changes);
       }
     });
-    if (faults.length > 0) throw faults[0];
+    if (errors.length > 0) throw errors[0];
     return hasWritten;
   }
 
-  #openSlots(): number[] {
+  #listUnconvertedSlots(): number[] {
     return [...this.#records.role.owned()].filter((slot) => !this.#converted.has(slot));
   }
 
@@ -108,14 +108,14 @@ export class OwnedSecrets implements SecretHolder {
    * Re-encrypts one record. Its revisions do not change, so watchers get no event, and a real change on the other side
    * of a partition wins the merge.
    */
-  #toChange(name: string, key: string, faults: unknown[]): { key: string; value: Uint8Array }[] {
+  #toChange(name: string, key: string, errors: unknown[]): { key: string; value: Uint8Array }[] {
     const record = this.#records.read(name);
     if (record.entry === undefined) return [];
     try {
       const entry = sealEntry(this.#keys, key, name, openEntry(this.#keys, name, record.entry));
       return [{ key: name, value: this.#records.wire.writeRecord(name, { ...record, entry }) }];
     } catch (error) {
-      faults[0] ??= error;
+      errors[0] ??= error;
       return [];
     }
   }

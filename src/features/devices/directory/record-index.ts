@@ -2,12 +2,12 @@ import { bytesToBase64 } from '../../../base/base64.js';
 import type { Secrets } from '../../../base/secrets.js';
 import { findTenant, toLoginName } from '../../../base/tenant-names.js';
 import { textToBytes } from '../../../base/text.js';
-import { listOld } from '../machine/secret-notes.js';
+import { listOldSecrets } from '../machine/secret-notes.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 import { openEntry, secretNamesOf } from './sealed-secrets.js';
 
 /** A record that matches one of the keys of a query. */
@@ -20,7 +20,7 @@ export interface IndexHit {
 }
 
 /** The search result of one node. */
-export interface IndexAnswer {
+export interface IndexResult {
   readonly hits: readonly IndexHit[];
   /** Number of slots that the node has searched. */
   readonly slots: number;
@@ -70,10 +70,10 @@ export class RecordIndex {
   }
 
   /** Finds the records with these keys. Rejects with `unavailable` if a slot moves in the meantime. */
-  async find(keys: readonly string[]): Promise<IndexAnswer> {
+  async find(keys: readonly string[]): Promise<IndexResult> {
     const { role } = this.#records;
     const open = [...role.owned()].filter((slot) => !this.#walked.has(slot));
-    await forEachAtOnce(open, 32, (slot) => this.#walk(slot));
+    await forEachConcurrently(open, 32, (slot) => this.#walk(slot));
     const hits = keys.flatMap((key) => (this.#names.get(key) ?? []).flatMap((name) => this.#check(key, name)));
     return { hits, slots: [...role.owned()].filter((slot) => this.#walked.has(slot)).length };
   }
@@ -134,7 +134,7 @@ export class RecordIndex {
     if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
     try {
       const { secrets = {} } = openEntry(this.#context.dataKeys, name, entry);
-      const old = listOld(secrets, tokenSecret, this.#context.clock.wallMs()).map(({ secret }) => secret);
+      const old = listOldSecrets(secrets, tokenSecret, this.#context.clock.wallMs()).map(({ secret }) => secret);
       for (const token of [secrets[tokenSecret] ?? [], old].flat()) {
         keys.set(tokenKey(this.#secrets, token, findTenant(name)), true);
       }

@@ -1,25 +1,25 @@
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import { forgetMs } from '../../../cluster/access/left-devices.js';
-import { type Claim, loseNode } from '../machine/presence.js';
+import { type Claim, toNodeLostClaim } from '../machine/presence.js';
 import { addLine } from './activity.js';
 import { hashHolder, readHead, type RecordHead } from './device-record.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { devicesPerTurn, forEachAtOnce } from './directory-budget.js';
+import { devicesPerTurn, forEachConcurrently } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 
 /**
  * Grace period after a slot is loaded, for claims that were waiting for the new owner. It keeps a device that has
  * reconnected from being reported offline.
  */
-const arrivalMs = 400;
+const claimGraceMs = 400;
 /**
  * Grace period after a partition heals, because records can arrive before the membership updates that show their nodes
  * to be alive.
  */
-const meetingMs = 2000;
+const mergeGraceMs = 2000;
 /** Number of slots that are swept concurrently, because each waits for its writes. */
-const slotsAtOnce = 32;
+const concurrentSlotsMax = 32;
 /** A device without an entry is forgotten after it has been offline for this many seconds. */
 export const forgetS: number = forgetMs / 1000;
 
@@ -54,24 +54,24 @@ export class RecordSweeper {
   #live: ReadonlySet<number> = new Set();
   /** When a member was last lost. */
   #lostAt = -Infinity;
-  /** No device is reported lost before this time. See `meetingMs`. */
+  /** No device is reported lost before this time. See `mergeGraceMs`. */
   #pausedUntil = -Infinity;
 
   constructor(context: DirectoryContext, records: OwnedRecords, handlers: SweepHandlers) {
     this.#context = context;
     this.#records = records;
     this.#handlers = handlers;
-    this.#rounds = new Rounds(context, arrivalMs / 2, () => this.#sweepAll());
+    this.#rounds = new Rounds(context, claimGraceMs / 2, () => this.#sweepAll());
   }
 
   onMembersChanged(): void {
     const { members, clock } = this.#context;
     const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
     if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
-    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + meetingMs) {
-      this.#pausedUntil = clock.now() + meetingMs;
+    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + mergeGraceMs) {
+      this.#pausedUntil = clock.now() + mergeGraceMs;
     }
-    if (this.#lostAt >= this.#pausedUntil - meetingMs) this.#pausedUntil = -Infinity;
+    if (this.#lostAt >= this.#pausedUntil - mergeGraceMs) this.#pausedUntil = -Infinity;
     this.#live = live;
     this.restart();
   }
@@ -90,7 +90,7 @@ export class RecordSweeper {
   }
 
   #sweepAll(): Promise<void> {
-    return forEachAtOnce([...this.#records.role.owned()], slotsAtOnce, (slot) => this.#sweep(slot));
+    return forEachConcurrently([...this.#records.role.owned()], concurrentSlotsMax, (slot) => this.#sweep(slot));
   }
 
   async #sweep(slot: number): Promise<void> {
@@ -105,7 +105,7 @@ export class RecordSweeper {
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
       else if (isUnused(head, oldS)) old.push(name);
     });
-    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + arrivalMs)) {
+    if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + claimGraceMs)) {
       return this.restart();
     }
     while (lost.length > 0) {
@@ -125,7 +125,7 @@ export class RecordSweeper {
       this.#handlers.onOrphan(name, before.claim);
       return [];
     }
-    const claim = loseNode(before.claim, clock.wallMs());
+    const claim = toNodeLostClaim(before.claim, clock.wallMs());
     const { node, clientId, reason, version, sinceMs } = claim;
     count('node-lost');
     // Before the write: if this node fails too, the event is repeated instead of lost.

@@ -14,7 +14,7 @@ interface Tally {
 }
 
 /** How long a count is cached. Counting visits the names of all devices, so many registrations share one count. */
-const countMs = 5000;
+const countCacheMs = 5000;
 /**
  * How long after its start a node waits for nodes that have not returned from a full cluster restart. They may never
  * return.
@@ -50,13 +50,13 @@ export class Registrations {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
     const input = tenant === undefined ? given : { ...given, entry: markEntry(given.entry, 'change') };
-    const most = tenant === undefined ? undefined : this.#findMax(tenant);
-    if (tenant === undefined || most === undefined) return owners.call(name, 'put', input);
+    const max = tenant === undefined ? undefined : this.#findMax(tenant);
+    if (tenant === undefined || max === undefined) return owners.call(name, 'put', input);
     const { record } = await owners.call(name, 'get', {});
     if (record.entry !== undefined) return owners.call(name, 'put', input);
     this.#requireAllRecords();
     const tally = await this.#count(tenant);
-    if ((await tally.counted) + tally.added >= most) return 'full';
+    if ((await tally.counted) + tally.added >= max) return 'full';
     tally.added += 1;
     tally.running += 1;
     try {
@@ -69,11 +69,11 @@ export class Registrations {
   /** Returns how many more devices the tenant of this device may have, or `undefined` if it has no limit. */
   async findCapacity(name: string): Promise<number | undefined> {
     const tenant = findTenant(name);
-    const most = tenant === undefined ? undefined : this.#findMax(tenant);
-    if (tenant === undefined || most === undefined) return undefined;
+    const max = tenant === undefined ? undefined : this.#findMax(tenant);
+    if (tenant === undefined || max === undefined) return undefined;
     this.#requireAllRecords();
     const tally = await this.#count(tenant);
-    return most - (await tally.counted) - tally.added;
+    return max - (await tally.counted) - tally.added;
   }
 
   /** Expires the tenant's cached count, so that the capacity of a removed device is available immediately. */
@@ -110,10 +110,10 @@ export class Registrations {
     tally.counted = countRegistered(sources, { registeredOf: tenant, scope: [toClusterName(tenant, '*')] });
     const [result] = await Promise.allSettled([tally.counted]);
     // A failure reaches each caller through `counted`, and is not cached.
-    tally.untilMs = result.status === 'fulfilled' ? clock.now() + countMs : -Infinity;
+    tally.untilMs = result.status === 'fulfilled' ? clock.now() + countCacheMs : -Infinity;
     return tally;
   }
 }
 
 /** Message for a device that is refused because of its tenant's limit. */
-export const fullText = 'its tenant has as many registered devices as its registeredDevicesMax allows';
+export const tenantFullMessage = 'its tenant has as many registered devices as its registeredDevicesMax allows';

@@ -1,6 +1,6 @@
 import type { Owners } from './directory-calls.js';
 import type { Removal } from './holders.js';
-import { forEachAtOnce } from './directory-budget.js';
+import { forEachConcurrently } from './directory-budget.js';
 
 /**
  * Finds the devices whose record is the tombstone that a removal leaves. A device that the directory never knew has no
@@ -8,7 +8,7 @@ import { forEachAtOnce } from './directory-budget.js';
  */
 export async function findRemovedRecords(owners: Owners, names: readonly string[]): Promise<readonly Removal[]> {
   const removals: Removal[] = [];
-  await forEachAtOnce(names, 16, async (name) => {
+  await forEachConcurrently(names, 16, async (name) => {
     const { revision, entry, claim, kept = [], ended = [] } = (await owners.call(name, 'get', {})).record;
     const isEmpty = entry === undefined && claim === undefined && kept.length + ended.length === 0;
     if (isEmpty && revision > 0) removals.push([name, Math.floor(revision / 1000)]);

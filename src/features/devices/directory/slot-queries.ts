@@ -2,7 +2,7 @@ import { findTenant } from '../../../base/tenant-names.js';
 import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
-import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
+import { type DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
 import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
@@ -23,14 +23,14 @@ const foundMax = 4096;
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
-  readonly #wanted: WantedGate;
+  readonly #desiredGate: DesiredStateLoader;
   readonly #refusals: RecentRefusals;
   /** Running total of scanned names, used to enforce `visitedMax`. */
   #scanned = 0;
 
-  constructor(records: OwnedRecords, throttle: TurnBudget, wanted: WantedGate, refusals: RecentRefusals) {
+  constructor(records: OwnedRecords, throttle: TurnBudget, desiredGate: DesiredStateLoader, refusals: RecentRefusals) {
     this.#refusals = refusals;
-    this.#wanted = wanted;
+    this.#desiredGate = desiredGate;
     this.#records = records;
     this.#throttle = throttle;
   }
@@ -85,7 +85,7 @@ export class SlotQueries {
   }
 
   async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
-    if (this.#wanted.isBehind) await this.#awaitWishes(query);
+    if (this.#desiredGate.isBehind) await this.#awaitDesiredState(query);
     const { role, reviewer } = this.#records;
     if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(), items: [] };
     if (query.state === 'refused') {
@@ -149,11 +149,13 @@ export class SlotQueries {
     { query, after, limit }: OwnerCalls['list'][0],
   ): Promise<readonly DeviceInfo[]> {
     const { state: _state, ...filter } = query;
-    const asked = new Set(slots);
+    const requestedSlots = new Set(slots);
     const names = this.#refusals.listNames();
     await this.#throttle.awaitTurn(names.length / namesPerStep);
     const infos: DeviceInfo[] = [];
-    for (const name of names.filter((one) => one > after && asked.has(this.#records.role.slotOf(one))).toSorted()) {
+    for (const name of names
+      .filter((one) => one > after && requestedSlots.has(this.#records.role.slotOf(one)))
+      .toSorted()) {
       await this.#throttle.awaitTurn(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
@@ -185,9 +187,9 @@ export class SlotQueries {
     return toInfo(name, record, this.#records.reviewer?.describe(name, record).wanted, this.#refusals.find(name));
   }
 
-  async #awaitWishes({ wanted }: ScopedQuery): Promise<void> {
-    await this.#wanted.starting;
-    if (wanted !== undefined && this.#wanted.isBehind) throw wishesOutOfReach();
+  async #awaitDesiredState({ wanted }: ScopedQuery): Promise<void> {
+    await this.#desiredGate.starting;
+    if (wanted !== undefined && this.#desiredGate.isBehind) throw desiredUnavailableError();
   }
 
   #servedSlots(): readonly number[] {
@@ -217,7 +219,7 @@ export class SlotQueries {
     take: (state: StateEvent, record: DeviceRecord) => boolean,
   ): Promise<void> {
     const { query } = sieve;
-    if (this.#wanted.isBehind) await this.#awaitWishes(query);
+    if (this.#desiredGate.isBehind) await this.#awaitDesiredState(query);
     const isCurrent = query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) !== false;
     const names: string[] = [];
     const visit = (name: string, value: ValuePlace): boolean => {

@@ -6,7 +6,7 @@ import { retryPauseMs } from '../../../base/time/retry.js';
 import { sleep, waitFor } from '../../../base/time/waiting.js';
 import { hasFields } from '../../../base/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import type { KeptReport } from '../api.js';
+import type { ValidatedReport } from '../api.js';
 import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 import type { Claim } from '../machine/presence.js';
 import {
@@ -21,7 +21,7 @@ import {
   noActivity,
   propertiesMax,
   toLastValue,
-  tooManyText,
+  tooManyValuesMessage,
   weighValue,
 } from './activity.js';
 import { DeferredSlots } from './deferred-slots.js';
@@ -46,7 +46,7 @@ interface Unsent extends Weighed {
   earlier: Claim | undefined;
   values: Map<string, LastValue> | undefined;
   /** Reports that may still be refused. Readers and backups see their values, but the record does not get them yet. */
-  pending: Set<KeptReport> | undefined;
+  pending: Set<ValidatedReport> | undefined;
   log: readonly LogLine[];
   /** True if the values or the log have changed since they were last sent. */
   isChanged: boolean;
@@ -151,22 +151,22 @@ export class UpdateOutbox {
   }
 
   /** Queues values that are ordered only by their timestamp. */
-  report(name: string, timeMs: number, properties: KeptReport['properties'], isPartial = false): void {
+  report(name: string, timeMs: number, properties: ValidatedReport['properties'], isPartial = false): void {
     this.addReport(name, { timeMs, properties, isPartial, order: undefined });
   }
 
   /** Queues the values of a report. This is a hot path, which runs for every report. */
-  addReport(name: string, report: KeptReport): void {
+  addReport(name: string, report: ValidatedReport): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     const { properties, isPartial } = report;
     const values = (unsent.values ??= new Map<string, LastValue>());
     for (const property in properties) {
       const given = properties[property];
-      const value = typeof given === 'number' ? given : this.#keepSmall(name, property, given);
+      const value = typeof given === 'number' ? given : this.#omitIfTooLarge(name, property, given);
       const last = values.get(property);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
-        this.#handlers.reportDrop(name, tooManyText);
+        this.#handlers.reportDrop(name, tooManyValuesMessage);
       } else if (typeof value === 'number' && isNumberLike(last, report)) replaceValue(last, report, value);
       else this.#join(name, unsent, toLastValue(property, value, isPartial && hasFields(value), report));
     }
@@ -175,7 +175,7 @@ export class UpdateOutbox {
   }
 
   /** See `AttachedDevice.offer`. */
-  offer(name: string, report: KeptReport): (isAccepted: boolean) => void {
+  offer(name: string, report: ValidatedReport): (isAccepted: boolean) => void {
     const unsent = this.#open(name, unsentMax);
     if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
     return (isAccepted) => {
@@ -294,7 +294,7 @@ export class UpdateOutbox {
   }
 
   /** Returns `undefined` for a value that is too large, so that it still invalidates the previous value. */
-  #keepSmall(name: string, property: string, given: unknown): unknown {
+  #omitIfTooLarge(name: string, property: string, given: unknown): unknown {
     if (isSmall(property, given)) return given;
     this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
     return undefined;
@@ -395,7 +395,7 @@ export class UpdateOutbox {
       this.#active.delete(name);
       this.#deferred.delete(slot, name);
       const activity = { values: valuesOf(unsent), log: unsent.log };
-      if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
+      if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyValuesMessage);
       updates.push({
         name,
         claim: this.#leaving.has(name) ? unsent.earlier : unsent.claim,
@@ -444,12 +444,12 @@ function withPending(unsent: Unsent): readonly LastValue[] {
 }
 
 /** True if `last` is a number whose tuple has the same shape as a value of this report would have. */
-function isNumberLike(last: LastValue | undefined, { order }: KeptReport): last is LastValue {
+function isNumberLike(last: LastValue | undefined, { order }: ValidatedReport): last is LastValue {
   return last?.length === (order === undefined ? 3 : 5) && typeof last[2] === 'number';
 }
 
 /** Updates a value in place, so that a typical report allocates nothing. */
-function replaceValue(last: LastValue, { timeMs, order }: KeptReport, value: number): void {
+function replaceValue(last: LastValue, { timeMs, order }: ValidatedReport, value: number): void {
   if (isOlderValue(timeMs, last[1], order, last[4])) return;
   last[1] = timeMs;
   last[2] = value;

@@ -1,6 +1,6 @@
 import { textToBytes } from '../../../base/text.js';
 import type { Decoded, DecodedItem, TransportMessage } from '../api/device.js';
-import { findJsonBody, payloadFault } from '../protocols/payloads.js';
+import { findJsonBody, payloadError } from '../protocols/payloads.js';
 import { readCbor } from './cbor.js';
 import { readSenml, type SenmlReport } from './senml.js';
 
@@ -20,7 +20,7 @@ export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: 
   // Only reports have named values. An event gets the SenML pack unchanged.
   if (format === 'cbor' || !Array.isArray(read.value) || !hasReport(decodeValue({}))) return decodeValue(read.value);
   const reports = readSenml(read.value, nowMs);
-  return typeof reports === 'string' ? payloadFault(reports) : decodeReports(decodeValue, reports);
+  return typeof reports === 'string' ? payloadError(reports) : decodeReports(decodeValue, reports);
 }
 
 /**

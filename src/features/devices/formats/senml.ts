@@ -33,8 +33,8 @@ export function readSenml(pack: unknown, nowMs: number): readonly SenmlReport[] 
   const byTime = new Map<number, [string, unknown][]>();
   let base: Fields = {};
   for (const record of records) {
-    const fault = findFault(record);
-    if (fault !== undefined) return fault;
+    const error = findRecordError(record);
+    if (error !== undefined) return error;
     base = toBase(base, record);
     const values = toValues(record, base, bases.size === 1);
     if (typeof values === 'string') return values;
@@ -62,7 +62,7 @@ function toBase(before: Fields, record: Fields): Fields {
   return { bn, bt, bv, bs };
 }
 
-function findFault(record: Fields): string | undefined {
+function findRecordError(record: Fields): string | undefined {
   const needed = Object.keys(record).find((label) => label.endsWith('_'));
   if (needed !== undefined) return `the SenML field ${needed.slice(0, 64)} must be understood, and is not known here`;
   const isWrong = (label: string, type: string): boolean => label in record && typeof record[label] !== type;

@@ -10,7 +10,7 @@ export interface ArrivalDeps {
 
 /** Maximum time by which the timestamps of a burst may run ahead of the clock. */
 const aheadMaxMs = 10_000;
-const beyondText =
+const burstTooLongMessage =
   'a report or event in the history, if the next one replaces it: the device sends more than one in a millisecond for too long, so let it send its own times';
 
 /**
@@ -26,7 +26,7 @@ export class ArrivalTimes {
    */
   #young = new Map<string, number>();
   #old = new Map<string, number>();
-  #turnedMs = -Infinity;
+  #rotatedMs = -Infinity;
   #nowMs = -Infinity;
   #isOn = false;
 
@@ -48,15 +48,15 @@ export class ArrivalTimes {
     // The last timestamp exceeds the limit only if the clock was set back.
     if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.notes?.isRecorded(device.product) !== true) return nowMs;
     if (aheadMs < aheadMaxMs) return lastMs + 1;
-    this.#deps.reportDrop(device, beyondText);
+    this.#deps.reportDrop(device, burstTooLongMessage);
     return lastMs;
   }
 
   #moveTo(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#isOn = this.#deps.notes?.isOn === true;
-    if (Math.abs(nowMs - this.#turnedMs) <= aheadMaxMs) return;
-    this.#turnedMs = nowMs;
+    if (Math.abs(nowMs - this.#rotatedMs) <= aheadMaxMs) return;
+    this.#rotatedMs = nowMs;
     this.#old = this.#young;
     this.#young = new Map();
   }

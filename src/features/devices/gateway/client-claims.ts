@@ -8,7 +8,7 @@ import { orderKeyOf } from './online-devices.js';
  * Whether a message takes its device over from another client. `takes`: from any client. `moves`: only from a
  * connectionless client, because the device has a new address. `shares`: never.
  */
-export type Claim = 'takes' | 'moves' | 'shares';
+export type TakeoverClaim = 'takes' | 'moves' | 'shares';
 
 /** Decides whether the messages of one client take their devices over. */
 export class ClientClaims {
@@ -40,7 +40,7 @@ export class ClientClaims {
     return this.#last?.product;
   }
 
-  claimOf({ kind, device }: DeviceOrigin & { readonly kind: string }): Claim {
+  claimOf({ kind, device }: DeviceOrigin & { readonly kind: string }): TakeoverClaim {
     const { takesOver, hasOtherTopics } = this.#client;
     this.#last = device;
     if (this.#watched?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
@@ -66,7 +66,7 @@ export class ClientClaims {
 }
 
 /** Checks whether a claim is strong enough to take a session from its client. */
-export function isTakenBy(claim: Claim, { client }: DeviceSession): boolean {
+export function isTakenBy(claim: TakeoverClaim, { client }: DeviceSession): boolean {
   return claim === 'takes' || (claim === 'moves' && client.onlineForMs !== undefined);
 }
 

@@ -9,7 +9,7 @@ import { orderKeyOf } from './online-devices.js';
  * Maintains the principal of a gateway's client from connect and login until disconnect, and watches for its
  * revocation.
  */
-export class ClientRights {
+export class ClientPermissions {
   readonly #client: DeviceClient;
   readonly #revocations: Revocations;
   readonly #onRevoked: () => void;

@@ -12,7 +12,7 @@ import type {
   DeviceRef,
   EncodedCommand,
 } from '../api/device.js';
-import { addItems, findDeviceByName, frameToMessage, type Speaker } from './frame-items.js';
+import { addItems, findDeviceByName, frameToMessage, type ConnectionIdentity } from './frame-items.js';
 import { read } from '../../../config/read.js';
 import { framingField } from '../network/framing/framing-field.js';
 
@@ -49,14 +49,15 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
       const bytes = new Uint8Array(payload);
       const items: DecodedItem[] = [];
       try {
-        const said =
+        const decoded =
           definition.decode(bytes, new FrameContext<State>(bytes, topic, client.remote, connection.state)) ?? [];
-        for (const message of Array.isArray(said) ? said : [said]) addItems(items, message, product, connection);
+        for (const message of Array.isArray(decoded) ? decoded : [decoded])
+          addItems(items, message, product, connection);
       } catch (error) {
         // `decode` refuses a frame by throwing, but these error types indicate a bug. The gateway logs their stack from
         // a non-enumerable `cause`, so the result stays plain data.
         const isBug = error instanceof TypeError || error instanceof ReferenceError;
-        return isBug ? Object.defineProperty(errorToFault(error), 'cause', { value: error }) : errorToFault(error);
+        return isBug ? Object.defineProperty(toPayloadError(error), 'cause', { value: error }) : toPayloadError(error);
       }
       return items;
     },
@@ -71,7 +72,7 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
           client === undefined ? createConnection(undefined) : connectionOf(client),
         );
       } catch (error) {
-        return errorToFault(error);
+        return toPayloadError(error);
       }
     },
   };
@@ -88,7 +89,7 @@ const fields: ReadonlySet<string> = new Set([
   'encode',
 ]);
 
-interface ConnectionState extends Speaker {
+interface ConnectionState extends ConnectionIdentity {
   readonly state: object;
   sequence: number;
 }
@@ -138,7 +139,7 @@ function encode<State>(
   return id === undefined ? { ...message, reply: 'next' } : { ...message, commandId: String(id) };
 }
 
-function errorToFault(error: unknown): DeviceFault {
+function toPayloadError(error: unknown): DeviceFault {
   return { fault: 'payload-invalid', why: (error instanceof Error ? error.message : String(error)).slice(0, 300) };
 }
 

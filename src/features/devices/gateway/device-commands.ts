@@ -60,8 +60,8 @@ export class DeviceCommands {
   readonly #deps: CommandDeps;
   readonly #limits: CommandLimits;
   readonly #prefix: string;
-  readonly #pending = new Map<string, Pending>();
-  readonly #bySession = new Map<DeviceSession, Set<Pending>>();
+  readonly #pending = new Map<string, PendingCommand>();
+  readonly #bySession = new Map<DeviceSession, Set<PendingCommand>>();
   /** Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is unknown. */
   readonly #expired = new BoundedMap<string, true>(expiredMax);
   #lastNumber = 0;
@@ -85,7 +85,7 @@ export class DeviceCommands {
     const { session, name, input, via, knownTopic } = request;
     const carried = this.#bySession.get(session)?.size ?? 0;
     if (carried >= this.#limits.perDeviceMax || this.#pending.size >= this.#limits.pendingMax) {
-      throw new ClusterError('overloaded', `${carried} commands already wait for ${deviceText(session)}`);
+      throw new ClusterError('overloaded', `${carried} commands already wait for ${describeDevice(session)}`);
     }
     this.#lastNumber += 1;
     const id = `${this.#prefix}-${this.#lastNumber.toString(36)}`;
@@ -102,7 +102,7 @@ export class DeviceCommands {
     if (message.commandId !== undefined && this.#find(session, message.commandId) !== undefined) {
       throw new ClusterError(
         'overloaded',
-        `a command with the id ${message.commandId} already waits for ${deviceText(session)}`,
+        `a command with the id ${message.commandId} already waits for ${describeDevice(session)}`,
       );
     }
     const reply = this.#await(id, request, message);
@@ -112,7 +112,7 @@ export class DeviceCommands {
     return reply;
   }
 
-  async #send(pending: Pending): Promise<void> {
+  async #send(pending: PendingCommand): Promise<void> {
     const { id, session, message } = pending;
     pending.sentTo = session.client;
     if (message.timeoutMs !== undefined) pending.releases.push(this.#failAfter(id, message.timeoutMs));
@@ -137,7 +137,7 @@ export class DeviceCommands {
   }
 
   /** Finds the oldest command of a session that expects a reply with this id, or without an id. */
-  #find(session: DeviceSession, replyId: string | undefined): Pending | undefined {
+  #find(session: DeviceSession, replyId: string | undefined): PendingCommand | undefined {
     for (const pending of this.#bySession.get(session) ?? []) if (pending.replyId === replyId) return pending;
     return undefined;
   }
@@ -161,7 +161,7 @@ export class DeviceCommands {
     }
     this.#settle(pending);
     if (reply.success) pending.resolve(pending.parts?.outputs ?? reply.output);
-    else pending.reject(new ClusterError('remote', refusalText(session, reply.output), { details: reply.output }));
+    else pending.reject(new ClusterError('remote', describeRefusal(session, reply.output), { details: reply.output }));
     this.#sendNext(session);
     return 'matched';
   }
@@ -185,7 +185,7 @@ export class DeviceCommands {
       this.#remember(pending);
       this.#reportLonePart(pending);
       pending.reject(
-        withdraw(pending) ?? new ClusterError('link-lost', `${deviceText(session)} disconnected before it replied`),
+        withdraw(pending) ?? new ClusterError('link-lost', `${describeDevice(session)} disconnected before it replied`),
       );
     }
   }
@@ -194,7 +194,7 @@ export class DeviceCommands {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
       const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
-      const pending: Pending = {
+      const pending: PendingCommand = {
         id,
         replyId,
         session,
@@ -233,11 +233,11 @@ export class DeviceCommands {
     this.#sendNext(pending.session);
   }
 
-  #reportLonePart({ session, parts, replyParts }: Pending): void {
+  #reportLonePart({ session, parts, replyParts }: PendingCommand): void {
     if (replyParts === undefined && parts !== undefined && parts.outputs.length <= 1) this.#deps.onLonePart(session);
   }
 
-  #settle(pending: Pending): void {
+  #settle(pending: PendingCommand): void {
     for (const release of pending.releases) release();
     this.#pending.delete(pending.id);
     const carried = this.#bySession.get(pending.session);
@@ -245,12 +245,12 @@ export class DeviceCommands {
     if (carried?.size === 0) this.#bySession.delete(pending.session);
   }
 
-  #remember({ replyId }: Pending): void {
+  #remember({ replyId }: PendingCommand): void {
     if (replyId !== undefined) this.#expired.set(replyId, true);
   }
 }
 
-interface Pending {
+interface PendingCommand {
   readonly id: string;
   session: DeviceSession;
   /** The id that the reply will have, or `undefined` if it has none. */
@@ -281,33 +281,33 @@ const replyBytesMax = 1_048_576;
  * Stores a copy of a reply part, because a message's bytes are valid only during its callback. Returns an error message
  * if it cannot.
  */
-function addPart(pending: Pending, output: unknown): string | undefined {
+function addPart(pending: PendingCommand, output: unknown): string | undefined {
   const parts = (pending.parts ??= { outputs: [], bytes: 0 });
   if (output === undefined) return undefined;
   // Even a part that needs no memory of its own takes a slot in the list.
   parts.bytes += 8 + toLiveBytes(output, replyBytesMax, true);
   if (parts.bytes > replyBytesMax) return `its parts take more than ${replyBytesMax} bytes`;
-  const fault = findDataError(output);
-  if (fault === undefined) parts.outputs.push(cloneData(output));
-  return fault?.why;
+  const dataError = findDataError(output);
+  if (dataError === undefined) parts.outputs.push(cloneData(output));
+  return dataError?.why;
 }
 
 /**
  * Withdraws a failed command, so that it does not reach its device later. Returns an error if it definitely was not
  * sent.
  */
-function withdraw({ sentTo, session, message }: Pending): ClusterError | undefined {
+function withdraw({ sentTo, session, message }: PendingCommand): ClusterError | undefined {
   if (sentTo !== undefined && sentTo.withdraw?.(message) !== true) return undefined;
   const why = sentTo === undefined ? 'has not answered the command before it' : 'did not fetch it';
-  return new ClusterError('unavailable', `the command was not sent: ${deviceText(session)} ${why}`);
+  return new ClusterError('unavailable', `the command was not sent: ${describeDevice(session)} ${why}`);
 }
 
-function deviceText(session: DeviceSession): string {
+function describeDevice(session: DeviceSession): string {
   return `device ${session.device.product}/${session.device.id}`;
 }
 
-function refusalText(session: DeviceSession, output: unknown): string {
+function describeRefusal(session: DeviceSession, output: unknown): string {
   return typeof output === 'string'
-    ? `${deviceText(session)} says: ${output.slice(0, 200)}`
-    : `${deviceText(session)} refused`;
+    ? `${describeDevice(session)} says: ${output.slice(0, 200)}`
+    : `${describeDevice(session)} refused`;
 }

@@ -29,7 +29,7 @@ import type { GatewayHost, Relay } from '../directory/gateway-host.js';
 import { nameToRef } from '../directory/device-name.js';
 import { DeviceInbox } from './device-inbox.js';
 import type { CheckLogin, InboxDeps } from './inbox-deps.js';
-import type { AskDirectory } from './directory-questions.js';
+import type { QueryDirectory } from './directory-questions.js';
 import { DevicePublisher, type PublisherDeps } from './device-publisher.js';
 import {
   createGatewayCounters,
@@ -44,7 +44,7 @@ import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.js';
 import { Usage } from '../../../cluster/access/usage.js';
-import type { ServiceAnswers } from './service-answers.js';
+import type { ServiceRequestHandler } from './service-answers.js';
 import { findTimeField } from '../models/own-time.js';
 import { ClientCharges } from './client-charges.js';
 
@@ -71,9 +71,9 @@ export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'ack
   /** Checks the `login` items of the protocol. If undefined, every login is accepted. */
   readonly login?: CheckLogin;
   /** Serves the directory lookups of a protocol. If undefined, they find nothing. */
-  readonly ask?: AskDirectory;
+  readonly ask?: QueryDirectory;
   /** Serves the service requests of devices. If undefined, they get an empty response. */
-  readonly services?: ServiceAnswers;
+  readonly services?: ServiceRequestHandler;
   /** Revocations of logins, by `product/id`. If undefined, a login lasts as long as its connection. */
   readonly revocations?: Revocations;
   /** Usage accounting of the node. If undefined, the gateway creates its own. */
@@ -167,7 +167,7 @@ export class DeviceGateway implements Startable {
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
       hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
-      onResponseFailed: (client, error) => this.#onAnswerFailed(client, error),
+      onResponseFailed: (client, error) => this.#onResponseFailed(client, error),
       sessions,
       devices: this.#devices,
       commands: this.#commands,
@@ -217,7 +217,7 @@ export class DeviceGateway implements Startable {
   #onClient(client: DeviceClient): void {
     this.#devices.add(client);
     const inbox = new DeviceInbox(this.#inboxes, client);
-    const cancelEnd = this.#closeInTime(client);
+    const cancelEnd = this.#closeAtLoginExpiry(client);
     if (client.hasOtherTopics === true) this.#servers.add(client, inbox);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
@@ -239,7 +239,7 @@ export class DeviceGateway implements Startable {
     inbox.start();
   }
 
-  #closeInTime(client: DeviceClient): CancelTimer | undefined {
+  #closeAtLoginExpiry(client: DeviceClient): CancelTimer | undefined {
     const { clock } = this.#deps;
     const untilMs = client.pass?.untilMs;
     if (untilMs === undefined) return undefined;
@@ -319,7 +319,7 @@ export class DeviceGateway implements Startable {
     this.#deps.host.reportDrop(session.device, why);
   }
 
-  #onAnswerFailed(client: DeviceClient, error: unknown): void {
+  #onResponseFailed(client: DeviceClient, error: unknown): void {
     const reason = errorText(error);
     this.#counters.answersFailed += 1;
     this.#logDevice({ client }, 'dropped', `an answer was not sent: ${reason}`);
@@ -340,7 +340,7 @@ export class DeviceGateway implements Startable {
       const payload = hostState.write(true, clock.wallMs());
       client
         .send({ topic: hostState.topic, payload, qos: 1, retain: true, headers: {} })
-        .catch((error: unknown) => this.#onAnswerFailed(client, error));
+        .catch((error: unknown) => this.#onResponseFailed(client, error));
     });
   }
 
@@ -411,7 +411,7 @@ export class DeviceGateway implements Startable {
  * give its rate limit a new burst with each message.
  */
 function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
-  const hasQuotas = Object.values(quotas).some((most) => most !== undefined);
+  const hasQuotas = Object.values(quotas).some((limit) => limit !== undefined);
   const place = hasQuotas ? `${component.kind} ${addressToText(component.local)} ` : '';
   return { owner: `${place}device login ${user}`.trim(), quotas };
 }

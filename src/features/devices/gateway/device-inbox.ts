@@ -17,13 +17,13 @@ import type {
 import type { ChildCheck, DeviceVerdict } from '../api.js';
 import type { PublishedMessage } from './device-publisher.js';
 import { orderKeyOf } from './online-devices.js';
-import { askFor } from './directory-questions.js';
+import { handleDirectoryRequest } from './directory-questions.js';
 import type { InboxDeps } from './inbox-deps.js';
 import { withPauses } from './reading-lists.js';
 import { RetainedDevices } from './retained-devices.js';
-import { ClientRights, findUserDevice } from './client-rights.js';
+import { ClientPermissions, findUserDevice } from './client-rights.js';
 import type { Whereabouts } from '../directory/device-visits.js';
-import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
+import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.js';
 import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './own-secret.js';
 import { WaitingMessages } from './waiting-messages.js';
 
@@ -49,7 +49,7 @@ export class DeviceInbox {
   readonly claims: ClientClaims;
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
-  readonly #rights: ClientRights;
+  readonly #permissions: ClientPermissions;
   /** The device that the client has logged in as. It may then act only for this device and its children. */
   #identity: DeviceRef | undefined;
   /** True if the login had a secret. The directory must then confirm the parent of each child. */
@@ -72,7 +72,7 @@ export class DeviceInbox {
     this.#sinceMs = deps.clock.wallMs();
     this.#showsSecret = client.pass?.showsSecret;
     this.claims = new ClientClaims(client);
-    this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
+    this.#permissions = new ClientPermissions(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
   /** Charges the client to its user, unless it must log in first. */
@@ -93,7 +93,7 @@ export class DeviceInbox {
   }
 
   get isRevoked(): boolean {
-    return this.#rights.principal.revoked.cancelled;
+    return this.#permissions.principal.revoked.cancelled;
   }
 
   /**
@@ -103,7 +103,7 @@ export class DeviceInbox {
   close(done: () => void): void {
     const end = (): void => {
       this.#isClosed = true;
-      this.#rights.end();
+      this.#permissions.end();
       done();
     };
     if (this.#waiting.tail === undefined) end();
@@ -123,9 +123,9 @@ export class DeviceInbox {
       devices.onMessage(session, { device });
       return 'granted';
     }
-    const charges = mayOnlyWatch && !this.claims.hasSpokenFor(device);
-    if (charges) this.claims.watch(device);
-    if (charges && session !== undefined) return 'granted';
+    const isOnlyWatching = mayOnlyWatch && !this.claims.hasSpokenFor(device);
+    if (isOnlyWatching) this.claims.watch(device);
+    if (isOnlyWatching && session !== undefined) return 'granted';
     const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
       counters.filtersRefused += 1;
       if (outcome === 'overloaded') {
@@ -133,21 +133,22 @@ export class DeviceInbox {
       }
       return outcome;
     };
-    if (this.#waiting.isCrowded && this.#client.isPooled !== true) return charges ? 'granted' : refuse('overloaded');
+    if (this.#waiting.isCrowded && this.#client.isPooled !== true)
+      return isOnlyWatching ? 'granted' : refuse('overloaded');
     const open = (verdict: DeviceVerdict, where: Whereabouts): SubscribeOutcome => {
       if (verdict !== 'admitted') return refuse('not-authorized');
       const previous = sessions.find(device);
-      if (charges && (where === 'elsewhere' || previous !== undefined)) return 'granted';
+      if (isOnlyWatching && (where === 'elsewhere' || previous !== undefined)) return 'granted';
       return this.#open({ device }, previous, where) === undefined ? refuse('overloaded') : 'granted';
     };
     const verdict = host.admit(device);
-    const where = charges ? host.visits.find(this.claims.toVisit(device)) : 'here';
+    const where = isOnlyWatching ? host.visits.find(this.claims.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
-      const [answer, found] = await Promise.all([verdict, where, this.#waiting.tail]);
+      const [result, found] = await Promise.all([verdict, where, this.#waiting.tail]);
       // On a broker, a client that is not a known device may still watch the topics.
-      const mayStay = open(answer, found) === 'granted' || charges || (isShared && answer === 'not-authorized');
-      if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
+      const mayStay = open(result, found) === 'granted' || isOnlyWatching || (isShared && result === 'not-authorized');
+      if (!mayStay) this.#client.close(result === 'not-authorized' ? result : 'overloaded');
     };
     void this.#waiting.hold(finish());
     return 'granted';
@@ -158,7 +159,7 @@ export class DeviceInbox {
     const identity = this.#identity;
     if (identity === undefined ? this.#deps.needsLogin : !isSameDevice(identity, via ?? device)) return false;
     // Only the parent is checked here. The directory decides about a child; see `#admit`.
-    return this.#rights.principal.allows('speak', via ?? device);
+    return this.#permissions.principal.allows('speak', via ?? device);
   }
 
   onMessage(message: TransportMessage): Outcome {
@@ -171,16 +172,16 @@ export class DeviceInbox {
 
   #enqueue(tail: Promise<unknown>, message: TransportMessage): Outcome {
     if (this.#waiting.isFull) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
-    const kept = { ...message, payload: new Uint8Array(message.payload) };
-    const turn = this.#waiting.needsPause(kept.payload.length) ? tail.then(this.#deps.pause) : tail;
+    const cloned = { ...message, payload: new Uint8Array(message.payload) };
+    const turn = this.#waiting.needsPause(cloned.payload.length) ? tail.then(this.#deps.pause) : tail;
     const take = async (): Promise<{ readonly outcome: Outcome }> => {
       const delays = this.#delays;
-      const outcome = this.#read(kept);
+      const outcome = this.#read(cloned);
       // Wrapped in an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
     };
     const read = turn.then(() => findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#inTurn(take)));
-    return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
+    return this.#waiting.hold(read, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
   }
 
   /**
@@ -208,7 +209,7 @@ export class DeviceInbox {
     const verdict = this.allows(child) ? this.#admit(child) : 'not-authorized';
     if (typeof verdict === 'string') return take(verdict);
     this.#delays += 1;
-    const outcome = verdict.then((answer) => this.#inTurn(() => take(answer)));
+    const outcome = verdict.then((result) => this.#inTurn(() => take(result)));
     return this.#waiting.tail === undefined ? this.#waiting.hold(outcome) : outcome;
   }
 
@@ -221,9 +222,9 @@ export class DeviceInbox {
     if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
       const [first] = [decoded].flat();
       if (first !== undefined && 'fault' in first) {
-        return this.#turnAway(message, `its first message is not a login: ${first.why}`);
+        return this.#refuseAndClose(message, `its first message is not a login: ${first.why}`);
       }
-      if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is not a login');
+      if (first?.kind !== 'login') return this.#refuseAndClose(message, 'its first message is not a login');
     }
     return this.#onDecoded(message.child === undefined ? decoded : withParent(decoded, message.child), message);
   }
@@ -270,7 +271,7 @@ export class DeviceInbox {
    */
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
     let result: Outcome = before;
-    const goOn = (earlier: Outcome, index: number): Outcome => {
+    const continueAfter = (earlier: Outcome, index: number): Outcome => {
       this.#delays += 1;
       return Promise.resolve(earlier).then((last) => this.#inTurn(() => this.#onItems(items, message, index, last)));
     };
@@ -278,7 +279,8 @@ export class DeviceInbox {
       const item = items[index];
       if (item === undefined || (typeof result === 'string' && isSkippedAfter(result, item))) continue;
       // Wait for the earlier items first, because a response to the device is often its acknowledgement.
-      if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) return goOn(result, index);
+      if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more'))
+        return continueAfter(result, index);
       if (index > from && this.#isTurnUsedUp) {
         this.#delays += 1;
         const earlier = result;
@@ -288,7 +290,7 @@ export class DeviceInbox {
       const outcome = this.#onItem(item, message);
       result = combineLater(result, outcome);
       const isPublished = (item.kind === 'report' || item.kind === 'event') && delays === this.#delays;
-      if (typeof outcome !== 'string' && !isPublished) return goOn(result, index + 1);
+      if (typeof outcome !== 'string' && !isPublished) return continueAfter(result, index + 1);
     }
     return result;
   }
@@ -334,21 +336,21 @@ export class DeviceInbox {
     // permissions as a live one.
     if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
-    const take = (verdict: DeviceVerdict, kept: typeof item): Outcome => {
-      if (verdict !== 'admitted') return this.#refuseVerdict(verdict, kept.device, message);
+    const take = (verdict: DeviceVerdict, cloned: typeof item): Outcome => {
+      if (verdict !== 'admitted') return this.#refuseVerdict(verdict, cloned.device, message);
       const isIgnored = this.#isClosed || this.isRevoked || message.isCopy === true;
       const why = isIgnored
         ? undefined
-        : this.#openRetained().take(kept.kind === 'report' ? this.#withoutSecret(kept) : kept, source);
+        : this.#openRetained().take(cloned.kind === 'report' ? this.#withoutSecret(cloned) : cloned, source);
       return why === undefined
         ? 'taken'
-        : this.#onDecoded({ fault: 'payload-invalid', why, sender: kept.device }, message);
+        : this.#onDecoded({ fault: 'payload-invalid', why, sender: cloned.device }, message);
     };
     const verdict = this.#admit(item);
     if (typeof verdict === 'string') return take(verdict, item);
     this.#delays += 1;
-    const kept = toKept(item);
-    return verdict.then((answer) => take(answer, kept));
+    const cloned = cloneItem(item);
+    return verdict.then((result) => take(result, cloned));
   }
 
   #openRetained(): RetainedDevices {
@@ -357,12 +359,17 @@ export class DeviceInbox {
 
   async #readMore({ read, needs }: DecodedItem & { kind: 'more' }, message: TransportMessage): Promise<MessageOutcome> {
     const { pause, protocol, publisher } = this.#deps;
-    const asker = { client: this.#client, message, allows: (device: DeviceRef) => this.allows({ device }) };
-    const facts = needs === undefined ? await pause().then(() => undefined) : await askFor(this.#deps, asker, needs);
-    if (facts !== undefined && 'outcome' in facts) {
-      return facts.why === undefined ? facts.outcome : this.#refuse(message, facts.outcome, facts.why);
+    const requester = { client: this.#client, message, allows: (device: DeviceRef) => this.allows({ device }) };
+    const lookupResult =
+      needs === undefined
+        ? await pause().then(() => undefined)
+        : await handleDirectoryRequest(this.#deps, requester, needs);
+    if (lookupResult !== undefined && 'outcome' in lookupResult) {
+      return lookupResult.why === undefined
+        ? lookupResult.outcome
+        : this.#refuse(message, lookupResult.outcome, lookupResult.why);
     }
-    const decoded = protocol.readMore(() => read(facts), this.#client);
+    const decoded = protocol.readMore(() => read(lookupResult), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
     return this.#inTurn(() => this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'));
   }
@@ -371,25 +378,25 @@ export class DeviceInbox {
    * Checks whether another node holds the device. A client that may not take a device over must not be able to do so by
    * connecting to a different node.
    */
-  #onAdmitted(item: DeviceItem, message: TransportMessage, claim: Claim): Outcome {
+  #onAdmitted(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim): Outcome {
     const { sessions, host } = this.#deps;
     const mayBeElsewhere =
       claim !== 'takes' && item.kind !== 'online' && item.via === undefined && sessions.find(item.device) === undefined;
     if (!mayBeElsewhere || !this.allows(item)) return this.#onPlaced(item, message, claim, 'here');
-    const where = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? toKept(item) : item));
+    const where = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? cloneItem(item) : item));
     if (typeof where === 'string') return this.#onPlaced(item, message, claim, where);
     this.#delays += 1;
-    const later = toKept(item);
+    const later = cloneItem(item);
     return where.then((found) => this.#inTurn(() => this.#onPlaced(later, message, claim, found)));
   }
 
-  #onPlaced(item: DeviceItem, message: TransportMessage, claim: Claim, where: Whereabouts): Outcome {
+  #onPlaced(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, where: Whereabouts): Outcome {
     const { devices, publisher } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
     const found = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where, message.topic);
-    const session = found === 'overloaded' && this.#goesWithoutState(item.device) ? undefined : found;
+    const session = found === 'overloaded' && this.#canSkipSession(item.device) ? undefined : found;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
-    if (session !== undefined) this.#onHeard(session, item);
+    if (session !== undefined) this.#onDeviceMessage(session, item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
     const checked = publisher.check(this.#withoutSecret(item));
     if (typeof checked === 'string') {
@@ -410,7 +417,7 @@ export class DeviceInbox {
       : { ...item, properties: withoutSecretFields(item.properties, shows) };
   }
 
-  #onHeard(session: DeviceSession, origin: DeviceOrigin | DeviceItem): void {
+  #onDeviceMessage(session: DeviceSession, origin: DeviceOrigin | DeviceItem): void {
     const { devices } = this.#deps;
     devices.onMessage(session, origin);
     this.#retained?.onLiveMessage(origin);
@@ -421,7 +428,7 @@ export class DeviceInbox {
    * True if a message should be published without a session. A bridge may deliver more topics that look like devices
    * than one client can hold.
    */
-  #goesWithoutState(device: DeviceRef): boolean {
+  #canSkipSession(device: DeviceRef): boolean {
     const { sessions, host } = this.#deps;
     if (!this.#mayBePlain(device) || sessions.hasRoom?.(this.#client) !== false) return false;
     host.reportDrop(device, `it is not online, because ${this.#client.clientId} or its node has too many devices`);
@@ -449,7 +456,7 @@ export class DeviceInbox {
   }
 
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
-    if (this.#isProven || !this.#rights.principal.allows('speak', child)) return 'parent';
+    if (this.#isProven || !this.#permissions.principal.allows('speak', child)) return 'parent';
     // A login without a secret must not bypass the secret of another device.
     return this.#identity === undefined ? undefined : 'entry';
   }
@@ -458,13 +465,13 @@ export class DeviceInbox {
     verdict: DeviceVerdict | Promise<DeviceVerdict>,
     item: DeviceItem,
     message: TransportMessage,
-    claim: Claim,
+    claim: TakeoverClaim,
   ): Outcome {
     if (verdict === 'admitted') return this.#onAdmitted(item, message, claim);
     if (typeof verdict === 'string') return this.#refuseVerdict(verdict, item.device, message);
     this.#delays += 1;
-    const kept = toKept(item);
-    return verdict.then((answer) => this.#inTurn(() => this.#onVerdict(answer, kept, message, claim)));
+    const cloned = cloneItem(item);
+    return verdict.then((result) => this.#inTurn(() => this.#onVerdict(result, cloned, message, claim)));
   }
 
   #refuseVerdict(verdict: DeviceVerdict, device: DeviceRef, message: TransportMessage): MessageOutcome {
@@ -476,7 +483,7 @@ export class DeviceInbox {
   /** Returns the device's session, and opens one if it has none or the client takes it over. */
   #sessionFor(
     origin: DeviceOrigin,
-    claim: Claim,
+    claim: TakeoverClaim,
     where: Whereabouts,
     topic?: string,
   ): DeviceSession | 'not-authorized' | 'overloaded' {
@@ -521,7 +528,7 @@ export class DeviceInbox {
     }
     const { device, refusal } = login;
     const since = this.#deps.revocations.count;
-    const why = this.#rights.principal.allows('speak', device)
+    const why = this.#permissions.principal.allows('speak', device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (why === undefined) {
@@ -535,11 +542,11 @@ export class DeviceInbox {
       this.#deps.devices.onLogin(this.#client, device);
       this.#isProven = login.secret !== undefined || login.verify !== undefined;
       if (login.secret !== undefined) this.#showsSecret = createSecretCheck(login.secret);
-      this.#rights.onLogin(device, since);
+      this.#permissions.onLogin(device, since);
       return this.#onAdmitted({ kind: 'online', device }, message, 'takes');
     }
     if (refusal !== undefined) this.#send(refusal, message);
-    return this.#turnAway(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
+    return this.#refuseAndClose(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
   }
 
   #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
@@ -553,11 +560,12 @@ export class DeviceInbox {
     if (outcome === 'overloaded') {
       return this.#refuse(message, outcome, `too many devices are connected already; ${name} is one more`);
     }
-    if (this.#identity === undefined && this.#deps.needsLogin) return this.#turnAway(message, `${name} did not log in`);
+    if (this.#identity === undefined && this.#deps.needsLogin)
+      return this.#refuseAndClose(message, `${name} did not log in`);
     return this.#refuse(message, outcome, name);
   }
 
-  #turnAway(message: TransportMessage, why: string): MessageOutcome {
+  #refuseAndClose(message: TransportMessage, why: string): MessageOutcome {
     this.#isClosed = true;
     this.#client.close('not-authorized');
     return this.#refuse(message, 'not-authorized', why);
@@ -573,7 +581,7 @@ export class DeviceInbox {
  * Deep-copies an item. Its bytes may be views into the payload, which is valid only during the callback that delivered
  * it.
  */
-function toKept<Item extends DecodedItem>(item: Item): Item {
+function cloneItem<Item extends DecodedItem>(item: Item): Item {
   return findDataError(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
 }
 
@@ -611,9 +619,9 @@ function combineLater(before: Outcome, next: Outcome): Outcome {
 }
 
 /** Appends a message of the protocol to the response of a request. */
-function addToResponse(response: NonNullable<TransportMessage['response']>, answer: TransportMessage): void {
+function addToResponse(response: NonNullable<TransportMessage['response']>, result: TransportMessage): void {
   const { body } = response;
-  response.body = body === undefined ? answer.payload : Uint8Array.from([...body, ...answer.payload]);
-  response.isBytes = answer.isBytes;
-  response.fileBytes = answer.fileBytes;
+  response.body = body === undefined ? result.payload : Uint8Array.from([...body, ...result.payload]);
+  response.isBytes = result.isBytes;
+  response.fileBytes = result.fileBytes;
 }

@@ -12,7 +12,7 @@ import type {
   MessageOutcome,
   TransportMessage,
 } from '../api/device.js';
-import type { KeptReport } from '../api.js';
+import type { ValidatedReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
@@ -64,7 +64,7 @@ interface TimedMessage {
    * The properties to store as the device's latest values. Undefined for an event, or if the gateway has no state for
    * the device.
    */
-  readonly report: KeptReport | undefined;
+  readonly report: ValidatedReport | undefined;
 }
 
 /** A device message in the form in which it is published on the bus. */
@@ -78,7 +78,7 @@ interface DeviceEvent {
 type Published = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
 
 /** The pending work that must finish before a message is acknowledged. */
-interface Awaiting {
+interface PendingAck {
   readonly topic: string;
   readonly published: Published;
   /**
@@ -90,7 +90,7 @@ interface Awaiting {
 
 /** Max distance by which a wrong time zone can put a timestamp into the future. */
 const aheadMsMax = 86_400_000;
-const aheadText =
+const clockAheadMessage =
   'the time in its message, for the latest values, because it is ahead; the history keeps that time, so correct the clock or the time zone';
 
 /**
@@ -119,7 +119,7 @@ export class DevicePublisher {
     this.#acknowledge = acknowledge;
     this.#arrivals = new ArrivalTimes(deps);
     const { level, timeoutMs } = acknowledge;
-    this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, takeoverMs) };
+    this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
   }
 
   /** Returns the items of one message in the order in which they must be published. */
@@ -141,7 +141,7 @@ export class DevicePublisher {
       values,
       product.model.timeZone === undefined ? undefined : this.#fromLocal(message),
     );
-    return checkValues(product, withOwnTime(product, message, found));
+    return checkValues(product, withDeviceTime(product, message, found));
   }
 
   #fromLocal({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
@@ -162,7 +162,7 @@ export class DevicePublisher {
     const timed = this.#toTimed(session.device, known, decoded);
     if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
     const event = toEvent(session, known, timed, message);
-    const outcome = this.#followLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
+    const outcome = this.#queueBehindLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
     // A message at QoS 0 is never resent, so store the latest values even if a subscriber is overloaded.
     if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
     return outcome;
@@ -170,10 +170,10 @@ export class DevicePublisher {
 
   #toTimed(device: DeviceRef, known: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
     const nowMs = this.#deps.clock.wallMs();
-    const ownMs = this.#findOwnTime(device, decoded.timeMs, nowMs);
-    const timeMs = ownMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device), nowMs);
-    const order = known?.attached.nextOrder(ownMs);
-    const report = known && decoded.kind === 'report' ? toKept(decoded, timeMs, order, nowMs) : undefined;
+    const deviceMs = this.#findDeviceTime(device, decoded.timeMs, nowMs);
+    const timeMs = deviceMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device), nowMs);
+    const order = known?.attached.nextOrder(deviceMs);
+    const report = known && decoded.kind === 'report' ? toLatestValues(decoded, timeMs, order, nowMs) : undefined;
     return { decoded, timeMs, order, report };
   }
 
@@ -188,7 +188,8 @@ export class DevicePublisher {
     const event = toEvent(session, known, timed, message);
     const lingers = this.#mayLinger(session, timed.decoded);
     const hints = { memo: timed.decoded.kind === 'report' ? known : undefined, lingers };
-    const published = this.#keep(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
+    const published =
+      this.#publishDurably(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
       timed.report && known?.attached.backUp?.(lingers),
       this.#deps.hold?.keep?.(session.device, timed.decoded),
@@ -216,16 +217,16 @@ export class DevicePublisher {
    * Queues a message at QoS 0 behind a lingering message of the same client, to preserve their order. Returns
    * `undefined` if there is no message that it could overtake.
    */
-  #followLingering(
+  #queueBehindLingering(
     session: Sender,
     event: DeviceEvent,
     decoded: PublishedMessage,
     message: TransportMessage,
   ): 'taken' | undefined {
     if (this.#deps.durablePublisher?.pace?.holds(session.client.clientId) !== true) return undefined;
-    const kept = this.#keep(event, { lingers: this.#mayLinger(session, decoded) }, decoded, message);
-    if (kept === undefined) return undefined;
-    void kept.then((outcome) => this.#onKept(session, event.topic, outcome));
+    const pending = this.#publishDurably(event, { lingers: this.#mayLinger(session, decoded) }, decoded, message);
+    if (pending === undefined) return undefined;
+    void pending.then((outcome) => this.#onDurableOutcome(session, event.topic, outcome));
     return 'taken';
   }
 
@@ -236,13 +237,13 @@ export class DevicePublisher {
   async #awaitAll(
     session: Sender,
     ownTopic: string,
-    { topic, published, backups }: Awaiting,
+    { topic, published, backups }: PendingAck,
     end: (outcome: MessageOutcome | undefined) => void,
   ): Promise<MessageOutcome> {
     let outcome: MessageOutcome | undefined;
     try {
-      const answer = await published;
-      const result = typeof answer === 'string' ? answer : this.#onKept(session, topic, answer);
+      const resolved = await published;
+      const result = typeof resolved === 'string' ? resolved : this.#onDurableOutcome(session, topic, resolved);
       for (const backup of isAccepted(result) ? backups : []) {
         if (backup === undefined || (await backup)) continue;
         return (outcome = this.#deps.refuse(session, ownTopic, 'retry', 'no backup has stored its latest values'));
@@ -254,7 +255,7 @@ export class DevicePublisher {
   }
 
   /** Publishes through the durable publisher. Returns `undefined` if no sink waits for the event. */
-  #keep(
+  #publishDurably(
     { topic, value, key, headers }: DeviceEvent,
     { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
     decoded: PublishedMessage,
@@ -266,31 +267,31 @@ export class DevicePublisher {
     // `memo` bypasses the validation of the bus, so omit it if the device sent headers. The key is part of the topic,
     // and our own headers are short.
     const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, lingers, ...this.#keepOptions };
-    return durablePublisher.keep(topic, withOwnBytes(value, decoded), options);
+    return durablePublisher.keep(topic, withCopiedBytes(value, decoded), options);
   }
 
   #publishConfirmed(session: Sender, event: DeviceEvent): MessageOutcome | Promise<MessageOutcome> {
     const { level } = this.#acknowledge;
     if (level === 'accepted') return this.#publishPlain(session, event);
-    return this.#confirm(session, event, level).catch((error: unknown) => this.#onFault(session, event.topic, error));
+    return this.#confirm(session, event, level).catch((error: unknown) => this.#onError(session, event.topic, error));
   }
 
   #publishPlain(session: Sender, { topic, value, key, headers }: DeviceEvent): MessageOutcome {
     try {
       return this.#onAccepted(session, topic, this.#deps.bus.publish(topic, value, { key, headers }));
     } catch (error) {
-      return this.#onFault(session, topic, error);
+      return this.#onError(session, topic, error);
     }
   }
 
-  #findOwnTime(device: DeviceRef, count: number | undefined, nowMs: number): number | undefined {
+  #findDeviceTime(device: DeviceRef, count: number | undefined, nowMs: number): number | undefined {
     if (count === undefined) return undefined;
     const timeMs = findReportTimeMs(count, nowMs);
     if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
     const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
     // For compatibility, an explicit `timeMs` is published unchanged, even if it is in the future.
     if (timeMs !== undefined && (timeMs <= nowMs + aheadMsMax || !hasTimeField)) {
-      this.#deps.reportDrop(device, aheadText);
+      this.#deps.reportDrop(device, clockAheadMessage);
       return timeMs;
     }
     const wrong = timeMs === undefined ? 'its clock is not set' : 'it is more than a day ahead';
@@ -306,17 +307,18 @@ export class DevicePublisher {
     return this.#deps.refuse(session, topic, 'overloaded', 'the queues of its subscribers are full');
   }
 
-  #onKept(session: Sender, topic: string, outcome: KeepOutcome): MessageOutcome {
+  #onDurableOutcome(session: Sender, topic: string, outcome: KeepOutcome): MessageOutcome {
     const { counters, refuse } = this.#deps;
     if (outcome.kind !== 'kept') {
       const { code, message } = outcome.error;
       // The failure of an application's handler may be transient, and the level `handled` requires the handler to
       // succeed.
-      const mayPass = outcome.kind === 'retry' || (code === 'handler-failed' && this.#acknowledge.level === 'handled');
-      return refuse(session, topic, mayPass ? 'retry' : 'payload-invalid', message);
+      const isTransient =
+        outcome.kind === 'retry' || (code === 'handler-failed' && this.#acknowledge.level === 'handled');
+      return refuse(session, topic, isTransient ? 'retry' : 'payload-invalid', message);
     }
     counters.published += 1;
-    if (outcome.missing > 0) return refuse(session, topic, 'retry', unconfirmedText);
+    if (outcome.missing > 0) return refuse(session, topic, 'retry', unconfirmedMessage);
     return outcome.reached > 0 ? 'taken' : 'no-subscribers';
   }
 
@@ -330,24 +332,24 @@ export class DevicePublisher {
     const report = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
     counters.published += 1;
     if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) {
-      return this.#deps.refuse(session, topic, 'retry', unconfirmedText);
+      return this.#deps.refuse(session, topic, 'retry', unconfirmedMessage);
     }
     if (report.missing.length > 0) throw new ClusterError('invalid-value', 'a subscriber can never take this message');
     return report.local + report.nodes + report.groups > 0 ? 'taken' : 'no-subscribers';
   }
 
-  #onFault(session: Sender, topic: string, error: unknown): MessageOutcome {
+  #onError(session: Sender, topic: string, error: unknown): MessageOutcome {
     const { code, message } = ClusterError.from(error, 'internal');
     return this.#deps.refuse(session, topic, outcomeOf(code), message);
   }
 }
 
-function toKept(
+function toLatestValues(
   decoded: PublishedMessage & { kind: 'report' },
   timeMs: number,
   order: ReportOrder | undefined,
   nowMs: number,
-): KeptReport {
+): ValidatedReport {
   // Where values are ordered by time alone, a device clock that runs ahead must not hide later values, so the time is
   // capped at now. A time in whole seconds counts as the end of that second.
   const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
@@ -372,10 +374,10 @@ function toEvent(
     decoded.kind === 'report' ? (known?.reportTopic ?? reportTopic(device)) : eventTopic(device, decoded.event);
   const value =
     decoded.kind === 'report'
-      ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
+      ? withPartialAndQuality({ product, device: id, timeMs, properties: decoded.properties }, decoded)
       : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
   const given = toEventHeaders(message);
-  const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
+  const headers = order === undefined ? given : withOrderHeader(given, orderToHeader(order, timeMs));
   return { topic, value, key, headers };
 }
 
@@ -392,7 +394,7 @@ function isAccepted(outcome: unknown): boolean {
  * Adds the order header, unless that would leave no room for the one header that a bridge adds. A report whose own
  * headers are near the limit is published without its order instead of being refused.
  */
-function withHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
+function withOrderHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
   // This is several times faster than a spread with an extra field.
   const all: Record<string, string> = { [orderHeader]: order };
   let [count, bytes] = [2, 256];
@@ -420,7 +422,10 @@ function toEventHeaders({ headers, publisher }: TransportMessage): TransportMess
 }
 
 /** Adds `partial` and `quality` only if they are set. Most reports have neither. */
-function withMarks(value: object, { partial, quality }: PublishedMessage & { readonly kind: 'report' }): object {
+function withPartialAndQuality(
+  value: object,
+  { partial, quality }: PublishedMessage & { readonly kind: 'report' },
+): object {
   if (partial !== true && quality === undefined) return value;
   return { ...value, ...(partial === true && { partial }), ...(quality && { quality }) };
 }
@@ -429,7 +434,7 @@ function withMarks(value: object, { partial, quality }: PublishedMessage & { rea
  * Applies the time that was found in the product's time field, and removes that field from the properties unless the
  * model lists it.
  */
-function withOwnTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
+function withDeviceTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
   if (found === undefined) return message;
   const timeMs = Number.isNaN(found) ? (message.timeMs ?? found) : found;
   const { timeField = '', properties: listed = {} } = model;
@@ -456,7 +461,7 @@ function hasProtoKey(value: unknown, depth: number): boolean {
 }
 
 /** Clones a value that contains bytes. They may be a view of the payload, which is valid only during the call. */
-function withOwnBytes(value: unknown, decoded: PublishedMessage): unknown {
+function withCopiedBytes(value: unknown, decoded: PublishedMessage): unknown {
   const given = decoded.kind === 'report' ? decoded.properties : decoded.data;
   return hasBytes(given, dataDepthMax) && findDataError(value) === undefined ? cloneData(value) : value;
 }
@@ -471,8 +476,8 @@ function hasBytes(value: unknown, depth: number): boolean {
 }
 
 /** Time within which a sink fails over after its node has died. */
-const takeoverMs = 20_000;
-const unconfirmedText = 'a subscriber has not confirmed it, so it must be sent again';
+const failoverMs = 20_000;
+const unconfirmedMessage = 'a subscriber has not confirmed it, so it must be sent again';
 
 /**
  * Maps an error code of the bus to an outcome. Permanent errors do not map to `retry`, so that the device does not

@@ -5,7 +5,7 @@ import type { FrameMessage } from '../api/device-definition.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
 
 /** The device that a connection has logged in as. A pooled client never has one. */
-export interface Speaker {
+export interface ConnectionIdentity {
   device: DeviceRef | undefined;
   readonly isPooled: boolean;
 }
@@ -14,16 +14,21 @@ export interface Speaker {
  * Converts one result of a user-defined `decode` and appends it to `items`. Throws a `TypeError` for a malformed
  * result, since plain JavaScript is not type-checked.
  */
-export function addItems(items: DecodedItem[], message: FrameMessage, product: string, speaker: Speaker): void {
+export function addItems(
+  items: DecodedItem[],
+  message: FrameMessage,
+  product: string,
+  identity: ConnectionIdentity,
+): void {
   const count = countFields(message);
   const { login, send } = message;
-  const isOnlyAnswer = count === 1 && send !== undefined && speaker.device === undefined;
-  const origin = isOnlyAnswer ? undefined : readOrigin(message, product, speaker);
+  const isOnlyResponse = count === 1 && send !== undefined && identity.device === undefined;
+  const origin = isOnlyResponse ? undefined : readOrigin(message, product, identity);
   if (origin !== undefined) {
     const before = items.length;
     if (login !== undefined) {
       items.push(toLogin(origin.device, login === true ? {} : login));
-      if (!speaker.isPooled) speaker.device = origin.device;
+      if (!identity.isPooled) identity.device = origin.device;
     }
     addContent(items, message, origin);
     if (message.online === false) items.push({ kind: 'offline', ...origin });
@@ -79,16 +84,16 @@ function countFields(message: unknown): number {
   return names.length;
 }
 
-function readOrigin(message: FrameMessage, product: string, speaker: Speaker): DeviceOrigin {
+function readOrigin(message: FrameMessage, product: string, identity: ConnectionIdentity): DeviceOrigin {
   const { via, timeMs, onlineForMs } = message;
   if (!Number.isFinite(timeMs ?? 0) || !((onlineForMs ?? 1) > 0)) {
     throw new TypeError('timeMs and onlineForMs must be numbers of milliseconds');
   }
-  const device = toDevice(message.product ?? product, message.device ?? true, speaker);
-  return { device, via: via === undefined ? undefined : toDevice(product, via, speaker), timeMs, onlineForMs };
+  const device = toDevice(message.product ?? product, message.device ?? true, identity);
+  return { device, via: via === undefined ? undefined : toDevice(product, via, identity), timeMs, onlineForMs };
 }
 
-function toDevice(product: string, id: string | number | true, { device }: Speaker): DeviceRef {
+function toDevice(product: string, id: string | number | true, { device }: ConnectionIdentity): DeviceRef {
   if (id !== true) return { product: toName('product', product), id: toName('device', id) };
   if (device === undefined) throw new TypeError('the message names no device, and the connection has not logged in');
   return device;

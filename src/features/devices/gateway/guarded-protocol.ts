@@ -24,7 +24,7 @@ export class GuardedProtocol implements DeviceProtocol {
   readonly #protocol: DeviceProtocol;
   readonly #logger: Logger;
   readonly #onlyJson = new TenantProtocol({});
-  #ofTenants: DeviceProtocol | undefined;
+  #tenantProtocol: DeviceProtocol | undefined;
 
   constructor(protocol: DeviceProtocol, logger: Logger) {
     this.name = protocol.name;
@@ -34,9 +34,9 @@ export class GuardedProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
-      return this.#check(this.#of(client).decode(message, client), client);
+      return this.#check(this.#protocolFor(client).decode(message, client), client);
     } catch (error) {
-      return this.#threw('decode', error, client);
+      return this.#onThrown('decode', error, client);
     }
   }
 
@@ -50,53 +50,57 @@ export class GuardedProtocol implements DeviceProtocol {
       const hasLogin = [decoded].flat().some((item) => 'kind' in item && item.kind === 'login');
       return hasLogin ? this.#fail('decode', 'a login cannot come from an item more', client) : decoded;
     } catch (error) {
-      return this.#threw('decode', error, client);
+      return this.#onThrown('decode', error, client);
     }
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     try {
-      const device = this.#of(client).findCommandTarget(filter, client);
+      const device = this.#protocolFor(client).findCommandTarget(filter, client);
       if (device === undefined || isDevice(device)) return device;
       this.#fail('findCommandTarget', 'it returned something else than a device or undefined', client);
     } catch (error) {
-      this.#threw('findCommandTarget', error, client);
+      this.#onThrown('findCommandTarget', error, client);
     }
     return undefined;
   }
 
   grantsFilter(filter: string, client: DeviceClient): boolean {
     try {
-      return this.#of(client).grantsFilter?.(filter, client) === true;
+      return this.#protocolFor(client).grantsFilter?.(filter, client) === true;
     } catch (error) {
-      this.#threw('grantsFilter', error, client);
+      this.#onThrown('grantsFilter', error, client);
       return false;
     }
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     try {
-      const message = this.#of(client ?? { tenant: findTenant(device.product) }).encode(device, command, client);
-      if (isFault(message) || isTransportMessage(message)) return message;
+      const message = this.#protocolFor(client ?? { tenant: findTenant(device.product) }).encode(
+        device,
+        command,
+        client,
+      );
+      if (isDeviceError(message) || isTransportMessage(message)) return message;
       return this.#fail('encode', 'it returned neither a message nor a fault');
     } catch (error) {
-      return this.#threw('encode', error);
+      return this.#onThrown('encode', error);
     }
   }
 
-  #of({ tenant, speaksOnlyJson }: Pick<DeviceClient, 'tenant' | 'speaksOnlyJson'>): DeviceProtocol {
+  #protocolFor({ tenant, speaksOnlyJson }: Pick<DeviceClient, 'tenant' | 'speaksOnlyJson'>): DeviceProtocol {
     if (speaksOnlyJson === true) return this.#onlyJson;
-    return tenant === undefined ? this.#protocol : (this.#ofTenants ??= new TenantProtocol(this.#protocol));
+    return tenant === undefined ? this.#protocol : (this.#tenantProtocol ??= new TenantProtocol(this.#protocol));
   }
 
   #check(decoded: Decoded, client: DeviceClient): Decoded {
-    const bug = isFault(decoded) ? readField(decoded, 'cause') : undefined;
+    const bug = isDeviceError(decoded) ? readField(decoded, 'cause') : undefined;
     if (bug !== undefined) logHandlerBug(this.#logger, { protocol: this.name, method: 'decode' }, bug);
-    if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isFault(decoded)) return decoded;
+    if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isDeviceError(decoded)) return decoded;
     return this.#fail('decode', 'it returned neither a device message nor a fault', client);
   }
 
-  #threw(method: string, error: unknown, client?: DeviceClient): DeviceFault {
+  #onThrown(method: string, error: unknown, client?: DeviceClient): DeviceFault {
     return this.#fail(method, errorText(error), client, thrownToStack(error));
   }
 
@@ -117,7 +121,7 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-function isFault(value: unknown): value is DeviceFault {
+function isDeviceError(value: unknown): value is DeviceFault {
   return isObject(value) && 'fault' in value && (value.fault === 'topic-invalid' || value.fault === 'payload-invalid');
 }
 

@@ -4,7 +4,7 @@ import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js
 import type { ClientCharges } from './client-charges.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
-import type { QuestionDeps } from './directory-questions.js';
+import type { DirectoryRequestDeps } from './directory-questions.js';
 import type { GuardedProtocol } from './guarded-protocol.js';
 
 /**
@@ -14,7 +14,7 @@ import type { GuardedProtocol } from './guarded-protocol.js';
 export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
 
 /** Dependencies that all inboxes of a gateway share. */
-export interface InboxDeps extends QuestionDeps {
+export interface InboxDeps extends DirectoryRequestDeps {
   readonly protocol: GuardedProtocol;
   readonly clock: Clock;
   /** Yields to the event loop. Resolves in a separate callback, after the node has read its sockets. */

@@ -4,7 +4,7 @@ import { isDate } from '../../../base/data.js';
 import { findJsonError } from '../../../base/json-data.js';
 import { parseJson } from '../../../base/parse-json.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
-import { isAnswerFilter } from '../api/answer-filter.js';
+import { isResponseFilter } from '../api/answer-filter.js';
 import type {
   DecodedItem,
   DeviceClient,
@@ -16,7 +16,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { isJsonTooDense, tooDenseText } from '../../../base/json-size.js';
-import { decodeQuestion, questionNames } from './json-questions.js';
+import { decodeRequest, requestNames } from './json-questions.js';
 
 /**
  * The protocol of devices that send JSON on topics, such as MQTT topics. The topic names the device, so the client id
@@ -47,15 +47,16 @@ export class JsonProtocol implements DeviceProtocol {
     const { topic, payload } = message;
     const productEnd = topic.indexOf('/');
     const deviceEnd = topic.indexOf('/', productEnd + 1);
-    if (deviceEnd <= productEnd) return topicFault(topic);
+    if (deviceEnd <= productEnd) return topicError(topic);
     const device = findDevice(topic.slice(0, productEnd), topic.slice(productEnd + 1, deviceEnd));
-    if (device === undefined) return topicFault(topic);
+    if (device === undefined) return topicError(topic);
     const what = topic.slice(deviceEnd + 1);
     if (what === deviceTopics.report) return decodeReport(device, message);
     if (what === deviceTopics.reply) return withSender(device, decodeReply(device, payload));
-    if (what.startsWith(askPrefix)) return decodeAsk(device, what.slice(askPrefix.length), message, client);
+    if (what.startsWith(requestPrefix))
+      return decodeRequestMessage(device, what.slice(requestPrefix.length), message, client);
     const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
-    return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicFault(topic);
+    return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicError(topic);
   }
 
   findCommandTarget(filter: string): DeviceRef | undefined {
@@ -72,7 +73,7 @@ export class JsonProtocol implements DeviceProtocol {
    * the response.
    */
   grantsFilter(filter: string, client: DeviceClient): boolean {
-    return client.isPooled !== true && isAnswerFilter(filter);
+    return client.isPooled !== true && isResponseFilter(filter);
   }
 
   encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault {
@@ -82,8 +83,8 @@ export class JsonProtocol implements DeviceProtocol {
     const { id, input } = command;
     // JSON would turn a Map into {} and NaN into null, so the device would get a different command than the one that
     // was sent.
-    const fault = input === undefined ? undefined : findJsonError(input, isDate);
-    if (fault !== undefined) return payloadFault(`input${fault.path === '' ? '' : `.${fault.path}`}: ${fault.why}`);
+    const error = input === undefined ? undefined : findJsonError(input, isDate);
+    if (error !== undefined) return payloadError(`input${error.path === '' ? '' : `.${error.path}`}: ${error.why}`);
     const topic = `${device.product}/${device.id}/${deviceTopics.command}${command.name}`;
     return { topic, payload: textToBytes(JSON.stringify({ id, input })), qos: 1, headers: {} };
   }
@@ -101,7 +102,7 @@ const depthMax = 32;
 /** Max readings in one message, the same as in a profile. A longer list is refused. */
 const readingsMax = 1000;
 
-const { event: eventPrefix, ask: askPrefix } = deviceTopics;
+const { event: eventPrefix, ask: requestPrefix } = deviceTopics;
 
 function findDevice(product: string | undefined, id: string | undefined): DeviceRef | undefined {
   return isName(product) && isName(id) ? { product, id } : undefined;
@@ -119,15 +120,15 @@ function isName(level: string | undefined): level is string {
  * Decodes a request of a device. Refuses one that came through an external broker, which would deliver the response to
  * all its subscribers, and a retained one, which has been served before.
  */
-function decodeAsk(
+function decodeRequestMessage(
   device: DeviceRef,
   name: string,
   { topic, payload, isRetained }: TransportMessage,
   client: DeviceClient | undefined,
 ): DecodedItem | DeviceFault {
-  if (!questionNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicFault(topic);
+  if (!requestNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicError(topic);
   const read = payload.length === 0 ? { value: {} } : readJson(payload);
-  const decoded = 'fault' in read ? read : decodeQuestion(device, name, read.value);
+  const decoded = 'fault' in read ? read : decodeRequest(device, name, read.value);
   return 'fault' in decoded ? { ...decoded, sender: device } : decoded;
 }
 
@@ -138,7 +139,7 @@ function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessag
   if (isRecord(value)) return { kind: 'report', device, properties: value };
   if (!Array.isArray(value) || value.length > readingsMax || !value.every(isRecord)) {
     const why = `a report is a JSON object, such as {"temperature":21.5}, or a list of up to ${readingsMax} of them`;
-    return withSender(device, payloadFault(why));
+    return withSender(device, payloadError(why));
   }
   if (isPreview === true) return { kind: 'report', device, properties: {} };
   const readings: readonly Readonly<Record<string, unknown>>[] = value;
@@ -156,7 +157,7 @@ function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | De
   if ('fault' in read) return read;
   const reply = read.value;
   const commandId = isRecord(reply) ? reply['id'] : undefined;
-  if (!isRecord(reply) || typeof commandId !== 'string') return payloadFault('a reply needs the id of its command');
+  if (!isRecord(reply) || typeof commandId !== 'string') return payloadError('a reply needs the id of its command');
   const { output, error, more } = reply;
   const success = noErrors.has(error);
   return {
@@ -175,11 +176,11 @@ const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
 function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {
   try {
     const text = bytesToText(payload);
-    if (isJsonTooDense(text)) return payloadFault(tooDenseText);
+    if (isJsonTooDense(text)) return payloadError(tooDenseText);
     return { value: parseJson(text, depthMax) };
   } catch (error) {
     // The error of JSON.parse quotes the payload, which does not belong into logs.
-    return payloadFault(error instanceof RangeError ? `nested deeper than ${depthMax}` : 'not JSON');
+    return payloadError(error instanceof RangeError ? `nested deeper than ${depthMax}` : 'not JSON');
   }
 }
 
@@ -187,11 +188,11 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function topicFault(topic: string): DeviceFault {
+function topicError(topic: string): DeviceFault {
   const forms = '{product}/{device}/report, {product}/{device}/event/{event} or {product}/{device}/reply';
   return { fault: 'topic-invalid', why: `the topic of a device is ${forms}, not ${topic}` };
 }
 
-function payloadFault(why: string): DeviceFault {
+function payloadError(why: string): DeviceFault {
   return { fault: 'payload-invalid', why };
 }

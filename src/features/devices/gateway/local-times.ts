@@ -34,7 +34,7 @@ export class LocalTimes {
     const known = this.#last.get(device);
     const last = known !== undefined && Math.abs(known.timeMs - firstMs) < nearMs ? known : undefined;
     const [, secondMs = firstMs] = findTimesInZone(clockMs, offsetAt);
-    const timeMs = isSecond(firstMs, secondMs, last, nowMs) ? secondMs : firstMs;
+    const timeMs = isSecondOccurrence(firstMs, secondMs, last, nowMs) ? secondMs : firstMs;
     const stepMs = timeMs - (last?.timeMs ?? timeMs);
     this.#last.set(device, { timeMs, stepMs: Math.abs(stepMs) > hourMs + liveMs ? 0 : stepMs, arrivedMs: nowMs });
     return timeMs;
@@ -51,7 +51,7 @@ export class LocalTimes {
 }
 
 /** Whether an ambiguous local time means its second occurrence. */
-function isSecond(firstMs: number, secondMs: number, last: LastReading | undefined, nowMs: number): boolean {
+function isSecondOccurrence(firstMs: number, secondMs: number, last: LastReading | undefined, nowMs: number): boolean {
   const middleMs = (firstMs + secondMs) / 2;
   if (nowMs < middleMs) return false;
   const isBacklog = last !== undefined && nowMs - last.arrivedMs < burstMs;

@@ -3,7 +3,7 @@ import { SplitMap } from '../../../base/collections/split-map.js';
 import type { SenderPace, TopicMemo } from '../../../state/sinks/api.js';
 import { reportTopic } from '../api/device-topic.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceMessage,
   DeviceOrigin,
@@ -120,7 +120,7 @@ export class OnlineDevices {
   }
 
   /** Removes a client that has disconnected, and ends the sessions of its devices. */
-  remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
+  remove(client: DeviceClient, end: DisconnectReason | 'kicked'): void {
     this.#deps.pace?.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
@@ -214,7 +214,7 @@ export class OnlineDevices {
 
   #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, givesWay = false, topic?: string): void {
     const { device, client } = session;
-    const answer = (reply: PortReply): void => this.#deps.answer(session, reply);
+    const onReply = (reply: PortReply): void => this.#deps.answer(session, reply);
     const attached = this.#deps.host.attach(device, {
       clientId: client.clientId,
       remote: client.remote,
@@ -223,7 +223,7 @@ export class OnlineDevices {
       givesWay,
       topic: mayBeServer(client) ? topic : undefined,
       command: (command) => this.#deps.command(session, command),
-      answer,
+      answer: onReply,
       drop: (reason) => {
         const hasReported = this.#states.get(session)?.hasReported === true;
         this.#close(session, reason);
@@ -237,7 +237,7 @@ export class OnlineDevices {
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
     const state = {
       attached,
-      answer,
+      answer: onReply,
       via,
       reportTopic: reportTopic(device),
       orderKey: orderKeyOf(device),

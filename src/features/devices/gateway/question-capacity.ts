@@ -3,7 +3,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { within } from '../../../base/time/waiting.js';
 
 /** Limits on the requests of all devices of a node together. */
-export const questionLimits = {
+export const requestLimits = {
   runningMax: 256,
   bytesMax: 32 * 1024 * 1024,
   waitingMax: 20_000,
@@ -22,10 +22,10 @@ interface Waiting {
 }
 
 /** Limits the number and the total bytes of concurrent device requests. Further requests wait in FIFO order. */
-export class QuestionCapacity {
+export class RequestLimiter {
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();
-  readonly #byAsker = new Map<string, number>();
+  readonly #openByRequester = new Map<string, number>();
   #running = 0;
   #bytes = 0;
 
@@ -37,30 +37,30 @@ export class QuestionCapacity {
    * Runs `work` when there is capacity. `bytes` is the max size of the response. Rejects with `overloaded`,
    * `deadline-exceeded` or the error of `work`.
    */
-  async run<T>(asker: string, bytes: number, work: () => Promise<T>): Promise<T> {
-    const open = this.#byAsker.get(asker) ?? 0;
-    if (open >= questionLimits.perDeviceMax || this.#waiting.size >= questionLimits.waitingMax) throw tooMany();
-    this.#byAsker.set(asker, open + 1);
+  async run<T>(requester: string, bytes: number, work: () => Promise<T>): Promise<T> {
+    const open = this.#openByRequester.get(requester) ?? 0;
+    if (open >= requestLimits.perDeviceMax || this.#waiting.size >= requestLimits.waitingMax) throw tooMany();
+    this.#openByRequester.set(requester, open + 1);
     try {
       await this.#enter(bytes);
       try {
-        return await within(this.#clock, questionLimits.timeoutMs, work());
+        return await within(this.#clock, requestLimits.timeoutMs, work());
       } finally {
         this.#running -= 1;
         this.#bytes -= bytes;
         this.#proceed();
       }
     } finally {
-      const left = (this.#byAsker.get(asker) ?? 1) - 1;
-      if (left === 0) this.#byAsker.delete(asker);
-      else this.#byAsker.set(asker, left);
+      const left = (this.#openByRequester.get(requester) ?? 1) - 1;
+      if (left === 0) this.#openByRequester.delete(requester);
+      else this.#openByRequester.set(requester, left);
     }
   }
 
   #enter(bytes: number): Promise<void> {
     const clock = this.#clock;
     return new Promise((resolve, reject) => {
-      const cancel = clock.setTimer(after(clock.now(), questionLimits.timeoutMs), () => {
+      const cancel = clock.setTimer(after(clock.now(), requestLimits.timeoutMs), () => {
         this.#waiting.delete(waiting);
         reject(tooMany());
         this.#proceed();
@@ -78,7 +78,7 @@ export class QuestionCapacity {
 
   #proceed(): void {
     for (const waiting of this.#waiting) {
-      if (this.#running >= questionLimits.runningMax || this.#bytes + waiting.bytes > questionLimits.bytesMax) return;
+      if (this.#running >= requestLimits.runningMax || this.#bytes + waiting.bytes > requestLimits.bytesMax) return;
       this.#waiting.delete(waiting);
       this.#running += 1;
       this.#bytes += waiting.bytes;

@@ -24,7 +24,7 @@ export class RetainedDevices {
   /** Sessions that were opened by a retained message and have had no live message yet. */
   readonly #assumed = new WeakSet<DeviceSession>();
   /** Sessions that have had a live message. */
-  readonly #heard = new WeakSet<DeviceSession>();
+  readonly #live = new WeakSet<DeviceSession>();
 
   /**
    * `sinceMs` is the start of the connection. Retained values get an earlier time, so every live value of the
@@ -39,8 +39,8 @@ export class RetainedDevices {
         open: (origin) => this.#open(origin),
         close: (device, reason) => this.#close(device, reason),
         keep: ({ device, properties, quality, timeMs, partial }) => {
-          const keptMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
-          deps.host.held.storeValues(refToName(device), keptMs, goodValues(properties, quality), partial === true);
+          const storedMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
+          deps.host.held.storeValues(refToName(device), storedMs, goodValues(properties, quality), partial === true);
         },
       },
       client.devicesMax ?? 10_000,
@@ -61,8 +61,8 @@ export class RetainedDevices {
 
   /** Records that a live message has arrived for a device, which also counts for its parent. */
   onLiveMessage({ device, via }: DeviceOrigin): void {
-    this.#markHeard(device);
-    if (via !== undefined) this.#markHeard(via);
+    this.#markLive(device);
+    if (via !== undefined) this.#markLive(via);
   }
 
   /** Records that a live message has reported a device offline. */
@@ -74,10 +74,10 @@ export class RetainedDevices {
     return (this.#deps.sessions.find(device)?.client ?? this.#client) !== this.#client;
   }
 
-  #markHeard(device: DeviceRef): void {
+  #markLive(device: DeviceRef): void {
     const session = this.#deps.sessions.find(device);
-    if (session === undefined || this.#heard.has(session)) return;
-    this.#heard.add(session);
+    if (session === undefined || this.#live.has(session)) return;
+    this.#live.add(session);
     this.#assumed.delete(session);
     this.#states.onLive(device);
   }

@@ -20,7 +20,7 @@ export interface RetainedEffects {
 }
 
 /** What the retained messages have said about one device. */
-interface Known {
+interface RetainedState {
   /** Whether each source topic says that the device is online. */
   readonly says: Map<string, boolean>;
   readonly reports: Map<string, Report>;
@@ -41,7 +41,7 @@ interface Known {
  */
 export class RetainedStates {
   readonly #effects: RetainedEffects;
-  readonly #devices: BoundedMap<string, Known>;
+  readonly #devices: BoundedMap<string, RetainedState>;
   /** The keys of the children of each parent. A child may have been evicted from `#devices`. */
   readonly #children: BoundedMap<string, BoundedMap<string, true>>;
   readonly #devicesMax: number;
@@ -56,7 +56,7 @@ export class RetainedStates {
 
   /** Applies a retained item. `source` is its topic. A later item from the same source replaces the earlier one. */
   take(item: RetainedItem, source: string): void {
-    const known = this.#knownOf(item.device);
+    const known = this.#stateOf(item.device);
     if (item.kind === 'report') return this.#takeReport(known, item, source);
     // With `onlineForMs`, being online depends on when the message was sent, which is unknown for a retained message.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
@@ -82,17 +82,17 @@ export class RetainedStates {
 
   /** Records that a live message has reported a device offline. */
   onLeft(device: DeviceRef): void {
-    this.#knownOf(device).hasLeft = true;
+    this.#stateOf(device).hasLeft = true;
   }
 
-  #knownOf(device: DeviceRef): Known {
+  #stateOf(device: DeviceRef): RetainedState {
     const key = orderKeyOf(device);
     const known = this.#devices.get(key) ?? { says: new Map(), reports: new Map(), origin: undefined, hasLeft: false };
     this.#devices.set(key, known);
     return known;
   }
 
-  #remember(known: Known, { device, via }: DeviceOrigin): void {
+  #remember(known: RetainedState, { device, via }: DeviceOrigin): void {
     known.origin = { device, via: via ?? known.origin?.via };
     if (via === undefined) return;
     const children = this.#children.get(orderKeyOf(via)) ?? new BoundedMap<string, true>(this.#devicesMax);
@@ -103,14 +103,14 @@ export class RetainedStates {
   /**
    * Opens or closes the session of a device to match its retained messages, and then does the same for its children.
    */
-  #settle(known: Known, device: DeviceRef): void {
+  #settle(known: RetainedState, device: DeviceRef): void {
     const effects = this.#effects;
     const presence = effects.presenceOf(device);
     if (presence === 'live') return;
     const via = known.origin?.via;
-    if (isDenied(known)) effects.close(device, 'reported');
+    if (isReportedOffline(known)) effects.close(device, 'reported');
     else if (via !== undefined && effects.presenceOf(via) === 'absent') {
-      if (isDenied(this.#devices.get(orderKeyOf(via)))) effects.close(device, 'parent-offline');
+      if (isReportedOffline(this.#devices.get(orderKeyOf(via)))) effects.close(device, 'parent-offline');
       return;
     } else if (presence === 'absent' && known.origin !== undefined) effects.open(known.origin);
     // A child propagates only changes, so that two devices that name each other as parent cannot cause a loop.
@@ -124,10 +124,10 @@ export class RetainedStates {
     }
   }
 
-  #takeReport({ reports }: Known, report: Report, source: string): void {
+  #takeReport({ reports }: RetainedState, report: Report, source: string): void {
     this.#effects.keep(report);
-    const stronger = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
-    for (const [, other] of stronger) {
+    const overriding = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
+    for (const [, other] of overriding) {
       const shared = Object.entries(other.properties).filter(([name]) => Object.hasOwn(report.properties, name));
       if (shared.length > 0) this.#effects.keep({ ...other, properties: Object.fromEntries(shared) });
     }
@@ -146,6 +146,6 @@ export class RetainedStates {
 const sourcesMax = 64;
 const reportsMax = 100_000;
 
-function isDenied(known: Known | undefined): boolean {
+function isReportedOffline(known: RetainedState | undefined): boolean {
   return known !== undefined && (known.hasLeft || [...known.says.values()].includes(false));
 }

@@ -3,11 +3,11 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import type { DeviceServices, FilePart } from '../api/device-services.js';
 import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.js';
-import type { ServiceQuestion } from '../api/service-questions.js';
+import type { DeviceServiceRequest } from '../api/service-questions.js';
 import { refToName } from '../directory/device-name.js';
 import type { Provisioner } from '../provisioning/provisioner.js';
 import { orderKeyOf } from './online-devices.js';
-import { QuestionCapacity } from './question-capacity.js';
+import { RequestLimiter } from './question-capacity.js';
 
 /** Max bytes of a file in one response. */
 const partBytesMax = 256 * 1024;
@@ -17,9 +17,9 @@ const partBytesMax = 256 * 1024;
  */
 const wholeBytesMax = 8 * 1024 * 1024;
 /** The size that a request reserves in the limiter if its response has no file chunk, or a smaller one. */
-const usualBytes = 32 * 1024;
+const responseBytesMin = 32 * 1024;
 
-export interface ServiceAnswersDeps {
+export interface ServiceRequestHandlerDeps {
   readonly clock: Clock;
   /** Loads the services. Called on the first request, so that a node without requests never loads them. */
   readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
@@ -27,17 +27,17 @@ export interface ServiceAnswersDeps {
   readonly reportDrop: (device: DeviceRef, why: string) => void;
 }
 
-type Question<Kind> = Extract<ServiceQuestion, { readonly kind: Kind }>;
+type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }>;
 
 /** Serves the requests of devices from `DeviceServices`. All gateways of a node share one instance. */
-export class ServiceAnswers {
-  readonly #deps: ServiceAnswersDeps;
-  readonly #capacity: QuestionCapacity;
+export class ServiceRequestHandler {
+  readonly #deps: ServiceRequestHandlerDeps;
+  readonly #limiter: RequestLimiter;
   #loading: Promise<DeviceServices> | undefined;
 
-  constructor(deps: ServiceAnswersDeps) {
+  constructor(deps: ServiceRequestHandlerDeps) {
     this.#deps = deps;
-    this.#capacity = new QuestionCapacity(deps.clock);
+    this.#limiter = new RequestLimiter(deps.clock);
   }
 
   /**
@@ -46,35 +46,37 @@ export class ServiceAnswers {
    */
   async handle(
     device: DeviceRef,
-    question: ServiceQuestion,
+    request: DeviceServiceRequest,
     client: DeviceClient,
     bytesMax: number,
   ): Promise<DirectoryAnswer> {
-    if (question.kind === 'provision') return this.#provision(device, question, client);
-    if (question.kind === 'provision-by-key') {
+    if (request.kind === 'provision') return this.#provision(device, request, client);
+    if (request.kind === 'provision-by-key') {
       // Verify the secret first, so that unauthenticated clients use no capacity.
-      const admitted = (await this.#deps.loadProvisioner()).admitByKey(question, client.remote);
+      const admitted = (await this.#deps.loadProvisioner()).admitByKey(request, client.remote);
       return {
-        issued: { accessToken: await this.#capacity.run(orderKeyOf(admitted.device), usualBytes, admitted.enrol) },
+        issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), responseBytesMin, admitted.enrol) },
       };
     }
-    if (question.kind === 'attributes') return this.#readAttributes(device);
-    if (question.kind === 'firmware-part') return { part: await this.#readFirmware(device, question, bytesMax) };
-    if (question.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
-    if (question.kind !== 'file') return { firmware: await this.#run(device, 0, (all) => all.firmware(device)) };
-    const { ticket, offset, length } = question;
+    if (request.kind === 'attributes') return this.#readAttributes(device);
+    if (request.kind === 'firmware-part') return { part: await this.#readFirmware(device, request, bytesMax) };
+    if (request.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
+    if (request.kind !== 'file') return { firmware: await this.#run(device, 0, (all) => all.firmware(device)) };
+    const { ticket, offset, length } = request;
     checkLength(length, Math.min(bytesMax, partBytesMax));
     return { part: await this.#run(device, length, (all) => all.file(device, { ticket, offset, length })) };
   }
 
   async #provision(
     device: DeviceRef,
-    { secretName }: Question<'provision'>,
+    { secretName }: RequestOfKind<'provision'>,
     { pass }: DeviceClient,
   ): Promise<DirectoryAnswer> {
     const enrol = pass?.enrol;
     if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
-    const secret = await this.#capacity.run(orderKeyOf(device), usualBytes, () => enrol(refToName(device), secretName));
+    const secret = await this.#limiter.run(orderKeyOf(device), responseBytesMin, () =>
+      enrol(refToName(device), secretName),
+    );
     return { issued: { [secretName]: secret } };
   }
 
@@ -87,30 +89,30 @@ export class ServiceAnswers {
       this.#deps.reportDrop(device, `its attributes lack desired values or an update: ${errorText(error)}`);
       return undefined;
     };
-    const [wanted, firmware] = await Promise.all([
+    const [desired, firmware] = await Promise.all([
       this.#run(device, 0, (all) => all.wanted(device)).catch(skip),
       this.#run(device, 0, (all) => all.firmware(device)).catch(skip),
     ]);
-    return { wanted, firmware };
+    return { wanted: desired, firmware };
   }
 
-  async #readFirmware(device: DeviceRef, question: Question<'firmware-part'>, bytesMax: number): Promise<FilePart> {
+  async #readFirmware(device: DeviceRef, request: RequestOfKind<'firmware-part'>, bytesMax: number): Promise<FilePart> {
     const order = await this.#run(device, 0, (all) => all.firmware(device));
     if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');
     const { ticket, size: fileBytes } = order;
-    const { offset, length: asked = fileBytes, title = order.title, version = order.version } = question;
+    const { offset, length: requested = fileBytes, title = order.title, version = order.version } = request;
     if (title !== order.title || version !== order.version) {
       throw new ClusterError('invalid-value', 'the open update has another title or version');
     }
-    const length = Math.min(asked, fileBytes - offset);
+    const length = Math.min(requested, fileBytes - offset);
     if (length <= 0) return { bytes: emptyBytes, offset, fileBytes };
     checkLength(length, Math.min(bytesMax, wholeBytesMax));
     return this.#run(device, length, async (all) => {
       const bytes = new Uint8Array(length);
       for (let done = 0; done < length; done += partBytesMax) {
-        const wish = { ticket, offset: offset + done, length: Math.min(partBytesMax, length - done) };
-        const part = await all.file(device, wish);
-        if (part.bytes.length !== wish.length) throw new ClusterError('damaged', 'the file is not that of the update');
+        const range = { ticket, offset: offset + done, length: Math.min(partBytesMax, length - done) };
+        const part = await all.file(device, range);
+        if (part.bytes.length !== range.length) throw new ClusterError('damaged', 'the file is not that of the update');
         bytes.set(part.bytes, done);
       }
       return { bytes, offset, fileBytes };
@@ -118,18 +120,18 @@ export class ServiceAnswers {
   }
 
   #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
-    this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...withoutFeatures }, ...parts));
+    this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...defaultServices }, ...parts));
     const loading = this.#loading;
-    return this.#capacity.run(orderKeyOf(device), Math.max(bytes, usualBytes), () => loading.then(work));
+    return this.#limiter.run(orderKeyOf(device), Math.max(bytes, responseBytesMin), () => loading.then(work));
   }
 }
 
-const withoutFeatures: DeviceServices = {
+const defaultServices: DeviceServices = {
   wanted: async () => ({ version: 0, values: {} }),
   file: () => Promise.reject(new ClusterError('not-found', 'this node serves no files')),
   firmware: async () => undefined,
 };
 
-function checkLength(length: number, most: number): void {
-  if (length > most) throw new ClusterError('too-large', `ask for at most ${most} bytes at a time`);
+function checkLength(length: number, max: number): void {
+  if (length > max) throw new ClusterError('too-large', `ask for at most ${max} bytes at a time`);
 }

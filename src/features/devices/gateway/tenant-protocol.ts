@@ -57,7 +57,7 @@ export class TenantProtocol implements DeviceProtocol {
   #viewOf(client: DeviceClient): DeviceClient {
     if (this.#views === undefined) return client;
     let view = this.#views.get(client);
-    if (view === undefined) this.#views.set(client, (view = toOwnClient(client)));
+    if (view === undefined) this.#views.set(client, (view = toTenantClient(client)));
     return view;
   }
 }
@@ -68,7 +68,7 @@ export class TenantProtocol implements DeviceProtocol {
  */
 function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
   const json = new JsonProtocol();
-  const isOfOthers = (filter: string, client: DeviceClient): boolean =>
+  const isClaimedByOthers = (filter: string, client: DeviceClient): boolean =>
     filter.split('/').length === 3 &&
     others.some((other) => other.claimsFilter?.(filter) === true && other.grantsFilter?.(filter, client) === true);
   return {
@@ -76,11 +76,12 @@ function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
     filters: json.filters,
     decode: (message, client) => json.decode(message, client),
     encode: (device, command) => json.encode(device, command),
-    findCommandTarget: (filter, client) => (isOfOthers(filter, client) ? undefined : json.findCommandTarget(filter)),
+    findCommandTarget: (filter, client) =>
+      isClaimedByOthers(filter, client) ? undefined : json.findCommandTarget(filter),
   };
 }
 
-function toOwnClient(client: DeviceClient): DeviceClient {
+function toTenantClient(client: DeviceClient): DeviceClient {
   const { clientId, remote, tenant, user = '' } = client;
   return {
     clientId: toOwnName(clientId),
@@ -108,7 +109,7 @@ function toClusterItem(item: DecodedItem, client: DeviceClient): DecodedItem {
   return {
     kind: 'more',
     ...(item.needs && { needs: toClusterOrigin(item.needs, client) }),
-    read: (facts) => toClusterDecoded(item.read(facts && toOwnAnswer(facts)), client),
+    read: (response) => toClusterDecoded(item.read(response && toTenantResponse(response)), client),
   };
 }
 
@@ -117,9 +118,9 @@ function toClusterOrigin<Origin extends DeviceOrigin>(origin: Origin, client: De
   return { ...origin, device: toClusterRef(device, client), via: via && toClusterRef(via, client) };
 }
 
-function toOwnAnswer(facts: DirectoryAnswer): DirectoryAnswer {
-  if (facts.products === undefined) return facts;
-  return { ...facts, products: new Map(Array.from(facts.products, ([id, product]) => [id, toOwnName(product)])) };
+function toTenantResponse(response: DirectoryAnswer): DirectoryAnswer {
+  if (response.products === undefined) return response;
+  return { ...response, products: new Map(Array.from(response.products, ([id, product]) => [id, toOwnName(product)])) };
 }
 
 function toClusterRef({ product, id }: DeviceRef, { tenant }: DeviceClient): DeviceRef {

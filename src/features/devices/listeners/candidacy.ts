@@ -32,7 +32,7 @@ export class Candidacy {
       },
       error: (error) => this.#report(error),
     });
-    void this.#stand();
+    void this.#campaign();
   }
 
   get isChosen(): boolean {
@@ -46,20 +46,21 @@ export class Candidacy {
   }
 
   /** Campaigns for the leadership, and campaigns again a second after an error or after losing it. */
-  async #stand(): Promise<void> {
+  async #campaign(): Promise<void> {
     const { parts, name } = this.#node;
     const registry = this.#registry;
     const { signal } = this.#stopped;
-    const again = (): void => void parts.clock.setTimer(after(parts.clock.now(), 1000), () => void this.#stand());
+    const retryLater = (): void =>
+      void parts.clock.setTimer(after(parts.clock.now(), 1000), () => void this.#campaign());
     try {
       signal.throwIfAborted();
       this.#lock = await registry.elect(this.#name, name, { signal });
       if (signal.aborted) await this.#lock.release();
-      else if (this.#lock.lost.aborted) again();
-      else this.#lock.lost.addEventListener('abort', again);
+      else if (this.#lock.lost.aborted) retryLater();
+      else this.#lock.lost.addEventListener('abort', retryLater);
     } catch (error) {
       this.#report(error);
-      if (!signal.aborted) again();
+      if (!signal.aborted) retryLater();
     }
   }
 

@@ -3,7 +3,7 @@ import { must } from '../../../base/assert.js';
 import { textToBytes } from '../../../base/text.js';
 import { GuardedProtocol } from '../gateway/guarded-protocol.js';
 import { type Accept, admitAll, type ComponentContext } from '../network/clients/component-context.js';
-import { type Converse, Redialer } from '../network/clients/redialer.js';
+import { type ConnectionHandler, Redialer } from '../network/clients/redialer.js';
 import { type ConnectionService, SocketComponent } from '../network/clients/socket-component.js';
 import { Framer } from '../network/framing/framer.js';
 import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
@@ -38,12 +38,12 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   const isLeaving = (): boolean => node.state !== 'running' && node.members().length > 1;
   const listen = (serve: (accept: Accept) => ConnectionService): NetworkComponent =>
     new SocketComponent(context, { kind: scheme, address, connections, serve, isLeaving });
-  const dial = (converse: Converse): NetworkComponent =>
+  const dial = (converse: ConnectionHandler): NetworkComponent =>
     new Redialer(context, { kind: transport.kind, address, connections, converse });
   if (transport.kind === 'tcp') return listen((accept) => createTcpService(context, accept, transport.framing));
-  if (transport.kind === 'tcp-client') return dial(converseInFrames(deps, transport.framing));
-  if (transport.kind === 'mqtt-client') return dial(converseWithBroker(deps, transport.filters));
-  if (transport.kind === 'modbus') return dial(converseInModbus(context, transport.polls));
+  if (transport.kind === 'tcp-client') return dial(createFramedHandler(deps, transport.framing));
+  if (transport.kind === 'mqtt-client') return dial(createBrokerHandler(deps, transport.filters));
+  if (transport.kind === 'modbus') return dial(createModbusHandler(context, transport.polls));
   if (transport.kind === 'modems') return listen((accept) => new ModemService(context, accept, transport.polls));
   if (transport.kind === 'serial') {
     const open = await (await import('../../../io/transport/serial-lines.js')).loadSerialLines();
@@ -52,7 +52,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
       kind: scheme,
       address,
       connections: { dial: ({ host }) => open(host, settings) },
-      converse: converseInModbus(context, transport.polls),
+      converse: createModbusHandler(context, transport.polls),
     });
   }
   if (transport.kind === 'http') {
@@ -77,7 +77,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   });
 }
 
-function converseInModbus(context: ComponentContext, plan: ModbusPlan): Converse {
+function createModbusHandler(context: ComponentContext, plan: ModbusPlan): ConnectionHandler {
   const modem = must(plan.modems[0], 'units');
   return (connection, accept, onEnd) => {
     const poller = new ModbusPoller(context, connection, {
@@ -93,7 +93,7 @@ function converseInModbus(context: ComponentContext, plan: ModbusPlan): Converse
   };
 }
 
-function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): Converse {
+function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing): ConnectionHandler {
   const { device, greeting = [] } = plan.options;
   const first = typeof greeting === 'string' ? textToBytes(greeting) : Uint8Array.from(greeting);
   return (connection, accept, onEnd) => {
@@ -110,7 +110,7 @@ function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): C
   };
 }
 
-function converseWithBroker(deps: ComponentDeps, filters: readonly string[]): Converse {
+function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): ConnectionHandler {
   const { node, context, plan, protocol, connections } = deps;
   const { user, password, clientId, share, version = '3.1.1' } = plan.options;
   const ownId = share === undefined ? clientId : clientId?.concat('-', node.name);

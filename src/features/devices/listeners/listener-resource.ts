@@ -29,7 +29,7 @@ export async function checkListener(
  * Validates the document of a listener without a node. If the protocol comes from a module, only the individual fields
  * are checked.
  */
-export async function checkListenerAlone(document: ResourceDocument): Promise<void> {
+export async function checkListenerOffline(document: ResourceDocument): Promise<void> {
   const given = readFields(document);
   const own = await readWithoutCode(document);
   const options: Record<string, unknown> = withoutUndefined({ ...given, ...own });
@@ -47,17 +47,17 @@ export function runListener(
   first: ResourceDocument,
 ): Promise<RunningResource> {
   const start = (document: ResourceDocument): Promise<RunningResource> => runOnNode(node, resources, document);
-  const folder = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
-  return folder === undefined
+  const directory = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
+  return directory === undefined
     ? start(first)
-    : runInOneProcess(node.parts, first, { folder, needsLock: lacksConnections, start });
+    : runInOneProcess(node.parts, first, { folder: directory, needsLock: isConnectionless, start });
 }
 
 /**
  * Whether the transport has no lasting connections. If processes shared such a port, each request of a device could
  * reach a different process than the one that holds its commands.
  */
-function lacksConnections(document: ResourceDocument): boolean {
+function isConnectionless(document: ResourceDocument): boolean {
   return /^(?:udp|coap|https?):/.test(readFields(document).listen ?? '');
 }
 
@@ -72,20 +72,20 @@ async function runOnNode(
 ): Promise<RunningResource> {
   let options = await documentToOptions(node, resources, first, process.env);
   let candidacy: Candidacy | undefined;
-  const inTurn = createSerializer();
+  const serialize = createSerializer();
   const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
     isForOneNode(given) && candidacy?.isChosen !== true ? { ...given, paused: true } : given;
   const listener = await RunningListener.start(node, forThisNode(options));
   const change = (next?: DeviceListenerOptions): Promise<void> =>
-    inTurn(async () => {
+    serialize(async () => {
       await listener.update(forThisNode(next ?? options));
       options = next ?? options;
-      return takePart();
+      return joinElection();
     });
-  const takePart = (): void => {
+  const joinElection = (): void => {
     if (isForOneNode(options)) candidacy ??= new Candidacy(node, `listener-${first.name}`, change);
   };
-  takePart();
+  joinElection();
   return {
     update: async (document) => change(await documentToOptions(node, resources, document, process.env)),
     stop: async () => {

@@ -37,7 +37,7 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
   // Only CoAP and HTTP declare the content format of a body.
   const hasFormats = plan.transport.kind === 'coap' || plan.transport.kind === 'http';
   const formats = hasFormats ? await import('../formats/decode-formats.js') : undefined;
-  const protocol = followProtocol(
+  const protocol = createDelegatingProtocol(
     () => plan,
     (message, client) =>
       message.format === undefined || plan.protocol.isJson !== true || formats === undefined
@@ -151,13 +151,13 @@ function guardRoutes({ parts }: HostNode, protocol: DeviceProtocol): DeviceProto
  */
 function checkSecrets(decoded: Decoded, plan: ListenerPlan): Decoded {
   if ('fault' in decoded) return decoded;
-  const isUnproven = 'kind' in decoded ? lacksSecret(decoded) : decoded.some(lacksSecret);
+  const isUnproven = 'kind' in decoded ? isLoginWithoutSecret(decoded) : decoded.some(isLoginWithoutSecret);
   if (!isUnproven || !needsSecrets(plan)) return decoded;
   const why = 'beyond loopback a login needs secret or verify; or give the listener tls with a ca, or insecure: true';
   return { fault: 'payload-invalid', why };
 }
 
-function lacksSecret(item: DecodedItem): boolean {
+function isLoginWithoutSecret(item: DecodedItem): boolean {
   return item.kind === 'login' && item.secret === undefined && item.verify === undefined;
 }
 
@@ -165,7 +165,7 @@ function lacksSecret(item: DecodedItem): boolean {
  * Returns a protocol that delegates to that of the current plan, so that the protocol can change while the listener
  * runs.
  */
-function followProtocol(plan: () => ListenerPlan, decode: DeviceProtocol['decode']): DeviceProtocol {
+function createDelegatingProtocol(plan: () => ListenerPlan, decode: DeviceProtocol['decode']): DeviceProtocol {
   const current = (): DeviceProtocol => plan().protocol;
   return {
     name: current().name,

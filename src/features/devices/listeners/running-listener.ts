@@ -26,14 +26,14 @@ export interface DeviceListener {
 /** A listener that survives changes of its options, by reopening its socket when necessary. */
 export class RunningListener implements DeviceListener {
   readonly #node: HostNode;
-  readonly #forget: Unlisten;
+  readonly #removeStopHook: Unlisten;
   #open: OpenDeviceListener;
   /**
    * `down` means that the socket is closed: a replacement is in progress, or both the new and the previous options
    * failed to open.
    */
   #state: 'open' | 'down' | 'stopped' = 'open';
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
 
   static async start(node: HostNode, options: DeviceListenerOptions): Promise<RunningListener> {
     return new RunningListener(node, await openDeviceListener(node, planListener(options)));
@@ -42,7 +42,7 @@ export class RunningListener implements DeviceListener {
   constructor(node: HostNode, open: OpenDeviceListener) {
     this.#node = node;
     this.#open = open;
-    this.#forget = node.parts.onStop('listener', () => this.stop());
+    this.#removeStopHook = node.parts.onStop('listener', () => this.stop());
   }
 
   get address(): string {
@@ -54,7 +54,7 @@ export class RunningListener implements DeviceListener {
   }
 
   update(options: DeviceListenerOptions): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       if (this.#state === 'stopped') throw new ClusterError('stopped', 'the listener has stopped: start a new one');
       const plan = planListener(options);
       if (this.#state === 'down') await this.#reopen(plan);
@@ -63,9 +63,9 @@ export class RunningListener implements DeviceListener {
   }
 
   stop(): Promise<void> {
-    return this.#inTurn(() => {
+    return this.#serialize(() => {
       this.#state = 'stopped';
-      this.#forget();
+      this.#removeStopHook();
       return this.#open.stop();
     });
   }
@@ -77,7 +77,7 @@ export class RunningListener implements DeviceListener {
       await this.#reopen(plan);
       return old.stop();
     }
-    await this.#rehearse(plan);
+    await this.#dryRun(plan);
     await old.stop();
     this.#state = 'down';
     try {
@@ -89,13 +89,13 @@ export class RunningListener implements DeviceListener {
   }
 
   /** Tries the plan on a temporary port, to detect a wrong host or certificate before the devices are disconnected. */
-  async #rehearse(plan: ListenerPlan): Promise<void> {
+  async #dryRun(plan: ListenerPlan): Promise<void> {
     const sockets = new ListenerSockets(this.#node.parts);
     await sockets.use(plan);
     sockets.stop();
     if (plan.options.listen === undefined) return;
-    const trial = await sockets.listen({ ...plan.address, port: 0 }, (connection) => connection.destroy());
-    await trial.close();
+    const probe = await sockets.listen({ ...plan.address, port: 0 }, (connection) => connection.destroy());
+    await probe.close();
   }
 
   async #reopen(plan: ListenerPlan): Promise<void> {

@@ -37,7 +37,7 @@ export interface Claim {
 export type Ruling = 'accepted' | 'stale' | 'superseded';
 
 /** Decides whether a claim replaces the current one. `isLive` returns whether the node of a claim is still a member. */
-export function ruleOn(present: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
+export function judgeClaim(present: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
   if (present === undefined) return 'accepted';
   if (present.node === claim.node) {
     const isNewer = claim.epoch === present.epoch ? claim.version > present.version : claim.epoch > present.epoch;
@@ -69,7 +69,7 @@ export function applyClaim(present: Claim | undefined, claim: Claim): Claim {
  * Returns the claim for a device whose node is gone. The version is deterministic, so a repetition by another owner can
  * be recognised.
  */
-export function loseNode(present: Claim, wallMs: number): Claim {
+export function toNodeLostClaim(present: Claim, wallMs: number): Claim {
   const state = present.edge === undefined ? 'offline' : 'unknown';
   return {
     ...present,

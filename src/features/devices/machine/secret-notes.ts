@@ -1,5 +1,5 @@
 /** The plaintext secrets of a device by name, including their notes (`SecretNote`). */
-export type SecretTexts = Readonly<Record<string, string>>;
+export type SecretMap = Readonly<Record<string, string>>;
 
 /**
  * The period after a rotation in which the old secret is still valid. Its end does not affect logins with a secret
@@ -37,9 +37,7 @@ interface SecretNote {
 
 /** The parts of a device's record that the functions in this file need. */
 export interface SecretRecord {
-  readonly entry?:
-    | { readonly secrets?: SecretTexts; readonly parent?: string; readonly disabled?: boolean }
-    | undefined;
+  readonly entry?: { readonly secrets?: SecretMap; readonly parent?: string; readonly disabled?: boolean } | undefined;
   readonly claim?: { readonly version: number; readonly session?: number | undefined } | undefined;
 }
 
@@ -51,12 +49,12 @@ export type SecretChange = { readonly name: string; readonly secret: string } & 
 );
 
 /** Max old secrets of one name that can be valid at the same time. */
-const oldMax = 4;
+const oldSecretsMax = 4;
 /** Suffix that turns the name of a secret into the name of its note. User-given names never contain a NUL. */
-const noteEnd = '\0note';
+const noteSuffix = '\0note';
 
 /** Returns all secrets after a change, or the reason for refusing the change. */
-export function changeSecrets(record: SecretRecord, change: SecretChange): SecretTexts | string {
+export function changeSecrets(record: SecretRecord, change: SecretChange): SecretMap | string {
   const { entry, claim } = record;
   if (entry === undefined) return 'it is not in the directory';
   const { secrets = {} } = entry;
@@ -104,8 +102,8 @@ export interface Proof {
  * reads, if it reads only one.
  */
 export function findProof(
-  secrets: SecretTexts,
-  verify: (secrets: SecretTexts) => boolean,
+  secrets: SecretMap,
+  verify: (secrets: SecretMap) => boolean,
   name: string | undefined,
   nowMs: number,
 ): Proof | undefined {
@@ -121,28 +119,28 @@ export function findProof(
     return { sinceMs: name === undefined ? undefined : notes[0]?.[1]?.sinceMs, use };
   }
   for (const one of names) {
-    const old = listOld(secrets, one, nowMs).find(({ secret }) => verify({ ...present, [one]: secret }));
+    const old = listOldSecrets(secrets, one, nowMs).find(({ secret }) => verify({ ...present, [one]: secret }));
     if (old !== undefined) return { sinceMs: name === undefined ? undefined : old.sinceMs, overlap: old.overlap };
   }
   return undefined;
 }
 
 /** Returns the old secrets of a name that are still valid. */
-export function listOld(secrets: SecretTexts, name: string, nowMs: number): readonly OldSecret[] {
+export function listOldSecrets(secrets: SecretMap, name: string, nowMs: number): readonly OldSecret[] {
   return (findNote(secrets, name)?.old ?? []).filter(({ overlap }) => nowMs < overlap.untilMs);
 }
 
 /** Extends a user's change of secrets, so that it also removes the note of each secret that it replaces. */
-export function withRemovedNotes(present: SecretTexts = {}, change: SecretTexts = {}): SecretTexts {
-  const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteEnd in present);
-  return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteEnd, ''])) };
+export function withRemovedNotes(present: SecretMap = {}, change: SecretMap = {}): SecretMap {
+  const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteSuffix in present);
+  return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteSuffix, ''])) };
 }
 
 /**
  * Rotates a secret under every name that has the same value. An import uses one string as both password and token, and
  * the old secret would otherwise stay valid under its other name.
  */
-function rotateAll(secrets: SecretTexts, change: SecretChange & { readonly kind: 'rotate' }): SecretTexts | string {
+function rotateAll(secrets: SecretMap, change: SecretChange & { readonly kind: 'rotate' }): SecretMap | string {
   const others = Object.keys(withoutNotes(secrets)).filter((name) => name !== change.name);
   let changed = rotate(secrets, change);
   for (const name of others.filter((other) => secrets[other] === secrets[change.name])) {
@@ -151,7 +149,7 @@ function rotateAll(secrets: SecretTexts, change: SecretChange & { readonly kind:
   return changed;
 }
 
-function rotate(secrets: SecretTexts, change: SecretChange & { readonly kind: 'rotate' }): SecretTexts | string {
+function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rotate' }): SecretMap | string {
   const { name, secret, overlap, nowMs } = change;
   const present = Object.hasOwn(secrets, name) ? secrets[name] : undefined;
   if (present === undefined) return `it has no secret ${name}: give it one with device put`;
@@ -159,32 +157,33 @@ function rotate(secrets: SecretTexts, change: SecretChange & { readonly kind: 'r
   const sinceMs = findNote(secrets, name)?.sinceMs ?? 0;
   if (overlap.sinceMs <= sinceMs) return 'its secret has just been changed: try again';
   // The end of this overlap also disconnects logins with older secrets, so cap their overlaps at it.
-  const earlier = listOld(secrets, name, nowMs)
+  const earlier = listOldSecrets(secrets, name, nowMs)
     .filter((old) => old.secret !== secret && nowMs < overlap.untilMs)
     .map((old) =>
       old.overlap.untilMs > overlap.untilMs ? { secret: old.secret, sinceMs: old.sinceMs, overlap } : old,
     );
-  if (earlier.length >= oldMax) return `${oldMax} old secrets still count: wait, or rotate without an overlap`;
+  if (earlier.length >= oldSecretsMax)
+    return `${oldSecretsMax} old secrets still count: wait, or rotate without an overlap`;
   const old = [...earlier, { secret: present, sinceMs, overlap }].filter((one) => nowMs < one.overlap.untilMs);
   return withNote(secrets, name, { secret, sinceMs: overlap.sinceMs, old });
 }
 
-function withNote(secrets: SecretTexts, name: string, note: SecretNote): SecretTexts {
-  return { ...secrets, [name]: note.secret, [name + noteEnd]: JSON.stringify(note) };
+function withNote(secrets: SecretMap, name: string, note: SecretNote): SecretMap {
+  return { ...secrets, [name]: note.secret, [name + noteSuffix]: JSON.stringify(note) };
 }
 
-function withoutNotes(secrets: SecretTexts): SecretTexts {
+function withoutNotes(secrets: SecretMap): SecretMap {
   if (!Object.keys(secrets).some(isNoteName)) return secrets;
   return Object.fromEntries(Object.entries(secrets).filter(([name]) => !isNoteName(name)));
 }
 
 /** Whether an entry among the secrets is a note. */
 export function isNoteName(name: string): boolean {
-  return name.endsWith(noteEnd) && name !== noteEnd;
+  return name.endsWith(noteSuffix) && name !== noteSuffix;
 }
 
-function findNote(secrets: SecretTexts, name: string): SecretNote | undefined {
-  const text = secrets[name + noteEnd];
+function findNote(secrets: SecretMap, name: string): SecretNote | undefined {
+  const text = secrets[name + noteSuffix];
   // Only nodes write notes, so the JSON needs no validation.
   const note: SecretNote | undefined = text === undefined ? undefined : JSON.parse(text);
   return note?.secret === secrets[name] ? note : undefined;

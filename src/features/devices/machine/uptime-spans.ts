@@ -2,12 +2,12 @@
 export type Span = readonly [fromMs: number, toMs: number];
 
 /** After an outage, every device gets at least this long to reconnect. */
-export const returnMs = 30_000;
+export const reconnectGraceMs = 30_000;
 /**
  * Tolerance for the start of an outage. After a crash, the last span ends at its last save, so an outage can seem to
  * begin this long before a message that did arrive.
  */
-const blurMs = 15_000;
+const outageStartToleranceMs = 15_000;
 /**
  * Cap on the time that reconnect periods add to a timeout, and separately on the time that login queues add. Both can
  * recur indefinitely.
@@ -66,16 +66,16 @@ export class UptimeSpans {
     const { spans } = this;
     const firstMs = spans[0]?.[0] ?? nowMs;
     // The length of the outage before the first span is unknown, as after an upgrade.
-    let endMs = sinceMs < Math.min(firstMs, this.#startMs) ? Math.max(dueMs, firstMs + returnMs) : dueMs;
+    let endMs = sinceMs < Math.min(firstMs, this.#startMs) ? Math.max(dueMs, firstMs + reconnectGraceMs) : dueMs;
     let latestMs = endMs + graceMsMax;
     for (const [index, [, downMs]] of spans.entries()) {
       if (downMs >= endMs) break;
       const upMs = spans[index + 1]?.[0] ?? nowMs;
       const lostMs = upMs - Math.max(downMs, sinceMs);
       // A device that was seen during an outage has another route to the cluster, such as an edge.
-      if (lostMs <= 0 || sinceMs > downMs + blurMs) continue;
+      if (lostMs <= 0 || sinceMs > downMs + outageStartToleranceMs) continue;
       latestMs += lostMs;
-      endMs = Math.min(latestMs, Math.max(endMs + lostMs, upMs + returnMs));
+      endMs = Math.min(latestMs, Math.max(endMs + lostMs, upMs + reconnectGraceMs));
     }
     return endMs;
   }

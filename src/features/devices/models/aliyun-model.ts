@@ -35,8 +35,10 @@ function* readService(field: DocumentField): Sliced<CommandModel> {
  * built-in report, `read` and `write`.
  */
 function* without(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
-  const kept = yield* readEach(list.items(), (item) => (names.includes(item.at('identifier').name()) ? [] : [item]));
-  return kept.flat();
+  const remaining = yield* readEach(list.items(), (item) =>
+    names.includes(item.at('identifier').name()) ? [] : [item],
+  );
+  return remaining.flat();
 }
 
 function* readObject(members: DocumentField): Sliced<ValueModel> {

@@ -26,14 +26,14 @@ export function checkSettings(product: ProductModel | undefined, given: Settings
         `the product has no setting ${describeGiven(name)}; ${listNames(models)}`,
       );
     }
-    return [name, check.value(`setting ${name}`, fromText(name, value, model), model)] as const;
+    return [name, check.value(`setting ${name}`, fromString(name, value, model), model)] as const;
   });
   if (check.why !== undefined) throw new ClusterError('invalid-value', check.why);
   return Object.fromEntries(typed);
 }
 
 /** Parses a value that was given as a string, since command-line flags and spreadsheet cells can hold nothing else. */
-function fromText(name: string, value: unknown, { type }: ValueModel): unknown {
+function fromString(name: string, value: unknown, { type }: ValueModel): unknown {
   if (typeof value !== 'string') return value;
   // A spreadsheet saves true as TRUE.
   if (type === 'boolean' && /^(?:true|false)$/i.test(value)) return value.toLowerCase();

@@ -49,14 +49,14 @@ export class CheckedProduct implements Product {
     isPartial = false,
   ): Checked<Readonly<Record<string, unknown>>> {
     const check = new ValueCheck(false, isPartial);
-    return this.#judge(check.fields(properties, this.#properties), check);
+    return this.#toResult(check.fields(properties, this.#properties), check);
   }
 
   checkEvent(event: string, data: unknown): Checked<unknown> {
     const check = new ValueCheck(false);
     const known = findOwn(this.model.events, event);
     if (known === undefined && this.model.events !== undefined && event !== firmware) check.unknown += 1;
-    return this.#judge(known?.data === undefined ? data : check.value(event, data, known.data), check);
+    return this.#toResult(known?.data === undefined ? data : check.value(event, data, known.data), check);
   }
 
   checkCommand(name: string, input: unknown): Checked<unknown> {
@@ -72,7 +72,7 @@ export class CheckedProduct implements Product {
     if (command !== undefined) return command.input === undefined ? input : check.value('input', input, command.input);
     if (name === 'read') return properties === undefined ? input : this.#checkRead(input, check);
     if (name === 'write') return properties === undefined ? input : this.#checkWrite(input, check);
-    if (commands !== undefined && name !== firmware) check.why = this.#lacks('command', name, commands);
+    if (commands !== undefined && name !== firmware) check.why = this.#describeMissing('command', name, commands);
     return input;
   }
 
@@ -83,7 +83,7 @@ export class CheckedProduct implements Product {
     for (const name of names) {
       if (typeof name !== 'string') check.why ??= 'the input of read is a list of property names';
       else if (!Object.hasOwn(properties, name) && name !== firmware) {
-        check.why ??= this.#lacks('property', name, properties);
+        check.why ??= this.#describeMissing('property', name, properties);
       }
     }
     return names;
@@ -101,17 +101,17 @@ export class CheckedProduct implements Product {
     }
     for (const name of Object.keys(input)) {
       const property = findOwn(properties, name);
-      if (property === undefined) check.why ??= this.#lacks('property', name, properties);
+      if (property === undefined) check.why ??= this.#describeMissing('property', name, properties);
       else if (property.write !== true) check.why ??= `${name} is read-only; its model needs write: true`;
     }
     return check.fields(input, this.#properties);
   }
 
-  #lacks(what: string, name: string, known: Readonly<Record<string, unknown>>): string {
+  #describeMissing(what: string, name: string, known: Readonly<Record<string, unknown>>): string {
     return `product ${this.model.name} has no ${what} ${describeGiven(name)}; ${listNames(known)}`;
   }
 
-  #judge<T>(value: T, { why, unknown }: ValueCheck): Checked<T> {
+  #toResult<T>(value: T, { why, unknown }: ValueCheck): Checked<T> {
     if (unknown > 0) this.#count('unknown', unknown);
     if (why === undefined) return { value, why, isRefused: false };
     const isRefused = this.model.ifInvalid === 'refuse';

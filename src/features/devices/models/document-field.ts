@@ -132,10 +132,10 @@ export class DocumentField {
 
   #read<F extends Field>(field: F, value?: unknown, more?: ReadOptions): Resolved<F>;
   #read(field: Field, value: unknown = this.value ?? null, more?: ReadOptions): unknown {
-    const faults: FieldError[] = [];
+    const errors: FieldError[] = [];
     const options = { from: 'file', allowsEmpty: true, ...more } as const;
-    const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults });
-    if (faults.length > 0) throw toError(faults.slice(0, 10));
+    const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults: errors });
+    if (errors.length > 0) throw toError(errors.slice(0, 10));
     return result;
   }
 }

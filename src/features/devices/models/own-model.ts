@@ -10,7 +10,7 @@ import type { DocumentField } from './document-field.js';
  * Reads `properties`, `events`, `commands` and `settings` in the native YAML format of scalebus. Like all model
  * readers, it yields after each member.
  */
-export function* readOwnModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
+export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
     properties: yield* readMembers(root.part('properties'), readValue),
     events: yield* readMembers(root.part('events'), readEvent),
@@ -100,11 +100,11 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
 }
 
 function* readFields(field: DocumentField): Sliced<ValueModel> {
-  const lacksType = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
+  const isTypeMissing = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
     const { value } = field.at(name);
     return value !== undefined && !isRecord(value) && !valueTypes.some((type) => type === value);
   });
-  if (lacksType) throw field.error(`give it a type, one of ${valueTypes.join(', ')}`);
+  if (isTypeMissing) throw field.error(`give it a type, one of ${valueTypes.join(', ')}`);
   return { type: 'object', fields: (yield* readMembers(field, readValue)) ?? {} };
 }
 

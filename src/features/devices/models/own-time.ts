@@ -6,7 +6,7 @@ import { type Offsets, toTimeInZone, zoneToOffsets } from '../../../base/time/zo
 import type { Product, ProductPolicy } from '../api/product.js';
 
 /** Common names of the timestamp field in a report. */
-const usualFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
+const commonTimeFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
 
 /**
  * Creates `Product.findTime`, which reads the time from the product's `timeField`. Returns `undefined` if there is no
@@ -23,7 +23,7 @@ export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy)
 
 /** Returns the name of a field that appears to be the timestamp of the report. */
 export function findTimeField(properties: Readonly<Record<string, unknown>>): string | undefined {
-  return usualFields.find((name) => findEpochMs(findTime(properties[name]) ?? 0) !== undefined);
+  return commonTimeFields.find((name) => findEpochMs(findTime(properties[name]) ?? 0) !== undefined);
 }
 
 /**

@@ -10,7 +10,7 @@ import { readAliyunModel } from './aliyun-model.js';
 import { DocumentField } from './document-field.js';
 import { readDtdlModel } from './dtdl-model.js';
 import { readJetLinksModel } from './jetlinks-model.js';
-import { readOwnModel } from './own-model.js';
+import { readNativeModel } from './own-model.js';
 
 const membersPerSlice = 100;
 
@@ -40,7 +40,7 @@ export function* readProductInSlices(
     'provisioning',
   ]);
   const base = yield* readModelField(root.part('model'));
-  const own = yield* joinSteps(readOwnModel(root), membersPerSlice);
+  const own = yield* joinSteps(readNativeModel(root), membersPerSlice);
   const model: ProductModel = withoutUndefined({
     name: findName(root) ?? defaultName,
     ...policy,

@@ -62,7 +62,7 @@ export class ValueCheck {
     if (type === 'number' || type === 'integer') return this.#number(value, model);
     if (type === 'boolean') return flags.get(value) ?? this.#fail(value, 'not true or false');
     if (type === 'text') return this.#text(value, model);
-    if (type === 'time') return isTime(value) ? value : this.#count(value);
+    if (type === 'time') return isTime(value) ? value : this.#epochTime(value);
     if (type === 'list') return this.#list(value, model);
     return type === 'object' ? this.#object(value, model) : value;
   }
@@ -78,7 +78,7 @@ export class ValueCheck {
   }
 
   /** Converts an epoch timestamp to milliseconds. In a command, it stays in the unit that the sender chose. */
-  #count(value: unknown): unknown {
+  #epochTime(value: unknown): unknown {
     const count = findNumber(value);
     if (count === undefined) return this.#fail(value, 'not a time');
     return this.#isCommand ? count : (findEpochMs(count) ?? count);

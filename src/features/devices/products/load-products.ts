@@ -14,7 +14,8 @@ export async function loadProducts(
   sources: readonly (string | ResourceSource)[],
 ): Promise<readonly ProductModel[]> {
   const { addProducts, readProductFiles } = await import('./product-files.js');
-  const warn = (doubt: string): void => node.parts.logger.warn('a product file has a doubtful text', { doubt });
+  const warn = (warning: string): void =>
+    node.parts.logger.warn('a product file has a doubtful text', { doubt: warning });
   const models = await readProductFiles(sources, warn, undefined, process.env);
   addProducts(node, models);
   return models;

@@ -18,7 +18,7 @@ export async function loadDeviceProtocol(
   {
     clock = { wallMs: Date.now },
     warn,
-  }: { readonly clock?: { wallMs(): number }; readonly warn?: ((doubt: string) => void) | undefined } = {},
+  }: { readonly clock?: { wallMs(): number }; readonly warn?: ((warning: string) => void) | undefined } = {},
 ): Promise<DeviceProtocol> {
   return (await import('./open-protocols.js')).openProtocols([sources].flat(), clock, warn);
 }

@@ -3,7 +3,7 @@ import { optionError } from '../../../base/option-checks.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { ProfileProtocol } from '../profiles/profile-protocol.js';
 import { readProfile } from '../profiles/read-profile.js';
-import { profilesWithSetting, readyProfiles } from '../profiles/ready-profiles.js';
+import { profilesWithSetting, builtInProfiles } from '../profiles/ready-profiles.js';
 import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
 import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';
@@ -13,12 +13,12 @@ import type { DeviceProtocol } from '../api/device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
 import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
-import { readDocuments, readPlaced, type Warn } from './yaml-documents.js';
+import { readDocuments, readLocated, type Warn } from './yaml-documents.js';
 
 type Source = string | ResourceSource | DeviceProtocol;
 type WallClock = { wallMs(): number };
 
-const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
+const protocolFactories = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['homeassistant', (clock) => new HomeAssistantProtocol(clock)],
   ['jetlinks', (clock) => new JetLinksProtocol(clock)],
   ['sparkplug', (clock) => new SparkplugProtocol(clock)],
@@ -26,14 +26,14 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['json', () => new JsonProtocol()],
 ]);
 /** The names of the included protocols. */
-export const protocolNames: readonly string[] = [...readyProfiles.keys(), ...inCode.keys()];
+export const protocolNames: readonly string[] = [...builtInProfiles.keys(), ...protocolFactories.keys()];
 /** Prefix of `sparkplug:ID`, where ID is the id of the primary host. */
 const sparkplugHost = 'sparkplug:';
 
 /** Protocols that are tried last, because their topics may begin with anything. */
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
-function placeOf(source: Source): number {
+function rankOf(source: Source): number {
   return lastNames.indexOf(
     typeof source === 'string' && source.startsWith('homeassistant:') ? 'homeassistant' : source,
   );
@@ -44,10 +44,11 @@ function findSetting(source: string): { readonly name: string; readonly setting:
   const [, name = '', setting = ''] = /^([\w-]+):(.*)$/s.exec(source) ?? [];
   if (!profilesWithSetting.has(name) && name !== 'homeassistant') return undefined;
   const levels = setting.replace(/\/$/, '').split('/');
-  const places = name === 'tasmota' ? ['%prefix%', '%topic%'] : [];
-  const others = levels.filter((level) => !places.includes(level));
-  const hasPlaces = places.every((place) => levels.includes(place)) && others.length === levels.length - places.length;
-  if (hasPlaces && others.every((level) => /^[\p{L}\p{N}_][\p{L}\p{N}_.-]*$/u.test(level))) {
+  const placeholders = name === 'tasmota' ? ['%prefix%', '%topic%'] : [];
+  const others = levels.filter((level) => !placeholders.includes(level));
+  const hasPlaceholders =
+    placeholders.every((place) => levels.includes(place)) && others.length === levels.length - placeholders.length;
+  if (hasPlaceholders && others.every((level) => /^[\p{L}\p{N}_][\p{L}\p{N}_.-]*$/u.test(level))) {
     return { name, setting: levels.join('/') };
   }
   const example = name === 'tasmota' ? 'home/%topic%/%prefix%' : 'attic';
@@ -61,7 +62,7 @@ export async function openProtocols(
   warn?: Warn,
 ): Promise<DeviceProtocol> {
   const protocols: DeviceProtocol[] = [];
-  for (const source of [...new Set(sources)].toSorted((left, right) => placeOf(left) - placeOf(right))) {
+  for (const source of [...new Set(sources)].toSorted((left, right) => rankOf(left) - rankOf(right))) {
     protocols.push(...(await open(source, clock, warn)));
   }
   const [first] = protocols;
@@ -80,7 +81,7 @@ export function openProtocolField(
   const typed = [texts['protocol']].flat();
   const sources = [fields['protocol']].flat().map((value, index): Source => {
     const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];
-    if (typeof value !== 'string') return readPlaced(source, base, () => readProtocol(warn)(value, typed[index]));
+    if (typeof value !== 'string') return readLocated(source, base, () => readProtocol(warn)(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
     if (protocolNames.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined) {
@@ -105,8 +106,8 @@ async function open(source: Source, clock: WallClock, warn: Warn | undefined): P
   if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
   const set = findSetting(source);
   if (set?.name === 'homeassistant') return [new HomeAssistantProtocol(clock, set.setting)];
-  const create = inCode.get(source);
-  const text = set === undefined ? readyProfiles.get(source) : profilesWithSetting.get(set.name)?.(set.setting);
+  const create = protocolFactories.get(source);
+  const text = set === undefined ? builtInProfiles.get(source) : profilesWithSetting.get(set.name)?.(set.setting);
   if (create !== undefined) return [create(clock)];
   if (text !== undefined) return readDocuments({ file: source, text }, readProtocol());
   if (!/[./\\]/.test(source)) {

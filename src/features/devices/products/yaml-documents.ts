@@ -8,7 +8,7 @@ import { contentOf } from '../../../state/resources/api/open-document.js';
 import { findOwn } from '../models/document-field.js';
 
 /** Receives one warning for each suspicious string in a file. */
-export type Warn = (doubt: string) => void;
+export type Warn = (warning: string) => void;
 
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
@@ -29,17 +29,17 @@ export function* readDocumentsInSlices<T>(
   read: (value: unknown, typed: unknown) => Sliced<T>,
   warn?: Warn,
 ): Sliced<readonly T[]> {
-  const refuse = (faults: readonly Fault[], cause?: unknown): ClusterError => {
-    const lines = faults.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
+  const refuse = (problems: readonly LocatedProblem[], cause?: unknown): ClusterError => {
+    const lines = problems.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
     return new ClusterError('invalid-options', lines.join('\n'), { cause });
   };
   const results: T[] = [];
   for (const document of Array.from(parseYaml(text, { merge: true }))) {
-    const fault = document.findError();
+    const problem = document.findError();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
-    if (fault !== undefined) {
+    if (problem !== undefined) {
       const isExplained = findCommonYamlMistake(document.text) !== undefined;
-      throw refuse([isExplained ? fault : { ...fault, message: `${fault.message}; ${hint}` }]);
+      throw refuse([isExplained ? problem : { ...problem, message: `${problem.message}; ${hint}` }]);
     }
     try {
       const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
@@ -50,36 +50,36 @@ export function* readDocumentsInSlices<T>(
     }
   }
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);
-  if (warn !== undefined) for (const doubt of findYamlWarnings({ file, text })) warn(doubt);
+  if (warn !== undefined) for (const warning of findYamlWarnings({ file, text })) warn(warning);
   return results;
 }
 
 /** Runs `read` on the part of a resource at the path `base`, and adds the line and column to any error. */
-export function readPlaced<T>(source: string, base: readonly string[], read: () => T): T {
+export function readLocated<T>(source: string, base: readonly string[], read: () => T): T {
   try {
     return read();
   } catch (cause) {
-    throw placeError(source, base, cause);
+    throw locateError(source, base, cause);
   }
 }
 
 /** Wraps the error of a reader with its line and column. */
-export function placeError(source: string, base: readonly string[], cause: unknown): ClusterError {
+export function locateError(source: string, base: readonly string[], cause: unknown): ClusterError {
   const details = [...parseYaml(source)].flatMap((document) => locate(document, cause, base));
   return new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause, details });
 }
 
-type Fault = Omit<ResourceFault, 'file'>;
+type LocatedProblem = Omit<ResourceFault, 'file'>;
 
 /**
  * Finds the line and column of each problem in an error. A missing value is located at its nearest existing ancestor.
  */
-function locate(document: YamlDocument, error: unknown, base: readonly string[]): readonly Fault[] {
-  const faults = [readField(error, 'details') ?? {}].flat();
-  return faults.map((fault: unknown) => {
-    const path = [...base, ...[readField(fault, 'path') ?? []].flat()].map(String);
+function locate(document: YamlDocument, error: unknown, base: readonly string[]): readonly LocatedProblem[] {
+  const problems = [readField(error, 'details') ?? {}].flat();
+  return problems.map((problem: unknown) => {
+    const path = [...base, ...[readField(problem, 'path') ?? []].flat()].map(String);
     while (path.length > 0 && !document.tree.hasIn(path)) path.pop();
-    const [{ line, column }, message] = [document.placeOf(path), readField(fault, 'message')];
+    const [{ line, column }, message] = [document.placeOf(path), readField(problem, 'message')];
     return { line, column, message: typeof message === 'string' ? message : withoutCode(errorText(error)) };
   });
 }

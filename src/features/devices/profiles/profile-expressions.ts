@@ -25,7 +25,7 @@ export function isMissingKey(error: unknown): error is ClusterError {
 /** The CEL environment and the warning callback that all expressions of one profile share. */
 export interface ProfileLanguage {
   readonly environment: Environment;
-  readonly warn: ((doubt: string) => void) | undefined;
+  readonly warn: ((warning: string) => void) | undefined;
 }
 
 /** Compiles the expressions of one entry of a profile. */
@@ -97,7 +97,7 @@ function runFields(
   missing: ClusterError[] | undefined,
 ): object {
   const results: [string, unknown][] = [];
-  let lack: ClusterError | undefined;
+  let firstMissing: ClusterError | undefined;
   for (const [name, run] of fields) {
     try {
       const result = run(scope, missing);
@@ -105,10 +105,10 @@ function runFields(
     } catch (error) {
       if (missing === undefined || !isMissingKey(error)) throw error;
       missing.push(error);
-      lack ??= error;
+      firstMissing ??= error;
     }
   }
-  if (lack !== undefined && results.length === 0) throw lack;
+  if (firstMissing !== undefined && results.length === 0) throw firstMissing;
   return Object.fromEntries(results);
 }
 

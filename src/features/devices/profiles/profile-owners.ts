@@ -19,7 +19,7 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
     return {
       topic: topic.text,
       device,
-      senders: [device, ...parent].filter(isOne),
+      senders: [device, ...parent].filter(isSpecific),
       ...(parent.length === 0 && { parentProduct }),
     };
   };
@@ -47,10 +47,10 @@ function ofEntry(
   const product = productOf(profile, topic);
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [nameParent(profile, topic, viaId)];
-  const named = [device, ...parent].filter(isOne);
+  const named = [device, ...parent].filter(isSpecific);
   // If only the payload names the device, any device of the product may publish, and the gateway checks the name.
   const senders = named.length === 0 && isCommon ? [device, ...parent] : named;
-  return { topic: topic.text, device, senders, ...(!parent.some(isOne) && { parentProduct }) };
+  return { topic: topic.text, device, senders, ...(!parent.some(isSpecific) && { parentProduct }) };
 }
 
 function productOf({ product = '*' }: Profile, topic: TopicTemplate): string {
@@ -61,6 +61,6 @@ function nameParent(profile: Profile, topic: TopicTemplate, id: string): string 
   return `${profile.viaProduct ?? productOf(profile, topic)}/${id}`;
 }
 
-function isOne(device: string): boolean {
+function isSpecific(device: string): boolean {
   return !device.split('/').includes('*');
 }

@@ -22,7 +22,7 @@ import type {
 import { findUserDevice } from '../gateway/client-rights.js';
 import { findTime } from '../models/own-time.js';
 import { ClientMemory } from '../protocols/client-memory.js';
-import { findJson, isName, nameLengthMax, payloadFault, valueToPayload, withFaults } from '../protocols/payloads.js';
+import { findJson, isName, nameLengthMax, payloadError, valueToPayload, withErrors } from '../protocols/payloads.js';
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
 import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
@@ -59,7 +59,7 @@ export class ProfileProtocol implements DeviceProtocol {
    * The last result of `changed`, by device and topic. It outlives connections, because a button may reconnect for each
    * press.
    */
-  readonly #counters = new BoundedMap<string, string>(100_000);
+  readonly #lastChanged = new BoundedMap<string, string>(100_000);
 
   constructor(profile: Profile) {
     this.name = profile.product ?? 'profile';
@@ -105,7 +105,7 @@ export class ProfileProtocol implements DeviceProtocol {
       // An empty message only removes a retained one.
       return message.payload.length === 0 && error instanceof ClusterError
         ? []
-        : { ...toFault(error), ...(matched && this.#findSender(matched, message.topic)) };
+        : { ...toDeviceError(error), ...(matched && this.#findSender(matched, message.topic)) };
     }
   }
 
@@ -175,7 +175,7 @@ export class ProfileProtocol implements DeviceProtocol {
         ? payload
         : { topic: entry.topic.write(scope), payload, qos, headers: {}, reply, timeoutMs };
     } catch (error) {
-      return toFault(error);
+      return toDeviceError(error);
     }
   }
 
@@ -190,40 +190,40 @@ export class ProfileProtocol implements DeviceProtocol {
     if (entry.each === undefined) return this.#readOne(entry, scope, client, message);
     const items = entry.each(scope);
     if (!Array.isArray(items) || items.length > itemsMax) {
-      throw wrong('each', `a list of up to ${itemsMax} items`, items);
+      throw typeError('each', `a list of up to ${itemsMax} items`, items);
     }
-    const faults: string[] = [];
+    const errors: string[] = [];
     const read = items.flatMap((item: unknown, index) => {
       scope['item'] = item;
       try {
         return this.#readOne(entry, scope, client, message);
       } catch (error) {
-        faults.push(`item ${index + 1} of ${items.length}: ${toFault(error).why}`);
+        errors.push(`item ${index + 1} of ${items.length}: ${toDeviceError(error).why}`);
         return [];
       }
     });
     const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
-    if (isList) read.push(...this.#findRemoved(read, client, message.topic, faults.length === 0));
-    return faults.length === 0 ? read : withFaults(read, faults, this.#findSender(entry, message.topic));
+    if (isList) read.push(...this.#findRemoved(read, client, message.topic, errors.length === 0));
+    return errors.length === 0 ? read : withErrors(read, errors, this.#findSender(entry, message.topic));
   }
 
   /**
    * Returns `offline` items for the devices that a retained list no longer names, since each list replaces the previous
-   * one. If an item was unreadable (`isWhole` is false), nothing is removed, because that item may name any device.
+   * one. If an item was unreadable (`isComplete` is false), nothing is removed, because that item may name any device.
    */
   #findRemoved(
     items: readonly DecodedItem[],
     client: DeviceClient,
     topic: string,
-    isWhole: boolean,
+    isComplete: boolean,
   ): readonly DecodedItem[] {
     const before = [...(this.#listed.find(client, topic) ?? [])];
-    const named = new Map<string, DeviceOrigin>(isWhole ? [] : before.slice(-itemsMax));
+    const named = new Map<string, DeviceOrigin>(isComplete ? [] : before.slice(-itemsMax));
     for (const item of items) {
       if ((item.kind !== 'online' && item.kind !== 'offline') || item.retainedAs === undefined) continue;
       named.set(`${item.device.product}/${item.device.id}`, { device: item.device, via: item.via });
     }
-    const removed = isWhole ? before.filter(([name]) => !named.has(name)) : [];
+    const removed = isComplete ? before.filter(([name]) => !named.has(name)) : [];
     this.#listed.set(client, topic, named);
     return removed.map(([, { device, via }]) => ({ kind: 'offline', device, via, retainedAs: topic, isRemoved: true }));
   }
@@ -244,9 +244,9 @@ export class ProfileProtocol implements DeviceProtocol {
       client.tenant,
       `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`,
     );
-    const [last, next] = [this.#counters.get(key), toJson(counter).slice(0, 256)];
+    const [last, next] = [this.#lastChanged.get(key), toJson(counter).slice(0, 256)];
     // A retained message can be older than the last live one.
-    if (message.isRetained !== true || last === undefined) this.#counters.set(key, next);
+    if (message.isRetained !== true || last === undefined) this.#lastChanged.set(key, next);
     return last === next ? items.filter(({ kind }) => kind !== 'event') : items;
   }
 
@@ -288,7 +288,7 @@ export class ProfileProtocol implements DeviceProtocol {
     return {
       device: { product, id },
       via: via === undefined ? undefined : { product: viaProduct ?? product, id: toName('via', via) },
-      timeMs: toTime(runIfThere(entry.time, scope, missing) ?? undefined),
+      timeMs: toTime(runOptional(entry.time, scope, missing) ?? undefined),
       onlineForMs,
     };
   }
@@ -302,7 +302,7 @@ function readContent({ topic, payload, headers }: TransportMessage, { clientId }
 }
 
 /** Evaluates an expression. If a key is missing from the payload, appends the error to `missing` and returns `null`. */
-function runIfThere(expression: Expression | undefined, scope: Scope, missing: ClusterError[]): unknown {
+function runOptional(expression: Expression | undefined, scope: Scope, missing: ClusterError[]): unknown {
   try {
     return expression?.(scope, missing) ?? null;
   } catch (error) {
@@ -319,11 +319,11 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
   if (isOnline === true) items.push({ kind: 'online', ...origin });
   // One item without values must not fail the other items of its message.
   const properties =
-    entry.each === undefined ? (entry.report?.(scope, missing) ?? null) : runIfThere(entry.report, scope, missing);
+    entry.each === undefined ? (entry.report?.(scope, missing) ?? null) : runOptional(entry.report, scope, missing);
   if (isRecord(properties)) {
     const report = { kind: 'report', ...origin, properties } as const;
     items.push(entry.partial !== undefined && holds(entry.partial, scope) ? { ...report, partial: true } : report);
-  } else if (properties !== null) throw wrong('report', 'an object of properties', properties);
+  } else if (properties !== null) throw typeError('report', 'an object of properties', properties);
   const event = entry.event?.(scope) ?? '';
   if (event !== '') {
     items.push({ kind: 'event', ...origin, event: toName('event', event), data: orValue(entry.data, scope, missing) });
@@ -349,28 +349,28 @@ function orValue(expression: Expression | undefined, scope: Scope, missing?: Clu
 
 function holds(condition: Expression | undefined, scope: Scope): boolean {
   const result = condition === undefined || condition(scope);
-  if (typeof result !== 'boolean') throw wrong('a condition', 'true or false', result);
+  if (typeof result !== 'boolean') throw typeError('a condition', 'true or false', result);
   return result;
 }
 
 function toName(field: string, value: unknown): string {
   const name = Number.isSafeInteger(value) ? String(value) : value;
-  if (!isName(name)) throw wrong(field, `a string of 1 to ${nameLengthMax} characters`, value);
+  if (!isName(name)) throw typeError(field, `a string of 1 to ${nameLengthMax} characters`, value);
   return name;
 }
 
 function toTime(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   const time = findTime(value);
-  if (time === undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
+  if (time === undefined) throw typeError('time', 'milliseconds or a timestamp()', value);
   return time;
 }
 
-function wrong(field: string, what: string, value: unknown): ClusterError {
+function typeError(field: string, what: string, value: unknown): ClusterError {
   return new ClusterError('protocol', `${field} must give ${what}, not ${describeGiven(value)}`);
 }
 
-function toFault(error: unknown): DeviceFault {
+function toDeviceError(error: unknown): DeviceFault {
   if (!(error instanceof ClusterError)) throw error;
-  return payloadFault(withoutCode(error.message));
+  return payloadError(withoutCode(error.message));
 }

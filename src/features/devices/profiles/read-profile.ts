@@ -85,10 +85,10 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
 function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
   field.fields(topicFields);
   checkFilled(field);
-  checkPartners(field);
+  checkDependencies(field);
   const topic = new TopicTemplate(field.part('topic'));
   const has = (name: string): boolean => field.part(name).given !== undefined;
-  const isSkipped = !meanings.some(has);
+  const isSkipped = !outputFields.some(has);
   if (!isSkipped && !has('device') && !topic.names.includes('device')) {
     throw field
       .part('topic')
@@ -143,11 +143,11 @@ function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntr
  */
 function expressionToId(expression: unknown, names: readonly string[]): string {
   if (typeof expression !== 'string') return '*';
-  const pieces = expression.split('+').map((piece) => {
-    const word = piece.trim();
+  const parts = expression.split('+').map((part) => {
+    const word = part.trim();
     return names.includes(word) ? `{${word}}` : /^(["'])([^"'\\{}*]*)\1$/.exec(word)?.[2];
   });
-  return pieces.includes(undefined) ? '*' : pieces.join('');
+  return parts.includes(undefined) ? '*' : parts.join('');
 }
 
 function checkFilled(field: DocumentField): void {
@@ -156,28 +156,28 @@ function checkFilled(field: DocumentField): void {
   }
 }
 
-const meanings = ['online', 'report', 'event', 'reply'];
-const partners = {
+const outputFields = ['online', 'report', 'event', 'reply'];
+const fieldDependencies = {
   data: ['event'],
   changed: ['event'],
   partial: ['report'],
-  retained: meanings,
+  retained: outputFields,
   output: ['reply'],
   error: ['reply'],
   more: ['reply'],
-  payload: meanings,
-  each: meanings,
-  device: meanings,
-  via: meanings,
-  time: meanings,
+  payload: outputFields,
+  each: outputFields,
+  device: outputFields,
+  via: outputFields,
+  time: outputFields,
 };
 
 /**
  * Rejects a field without the field that it depends on. It would have no effect, and the messages would be dropped
  * silently.
  */
-function checkPartners(field: DocumentField): void {
-  for (const [name, others] of Object.entries(partners)) {
+function checkDependencies(field: DocumentField): void {
+  for (const [name, others] of Object.entries(fieldDependencies)) {
     if (field.part(name).given !== undefined && others.every((other) => field.part(other).given === undefined)) {
       throw field.part(name).error(`it has no effect without ${others.join(' or ')}`);
     }

@@ -122,7 +122,7 @@ function shellyTime(owner: string): string {
  * Returns the profile for Shelly generation 2 and later. `prefix` is empty, or the topic levels before the device name,
  * with a trailing slash.
  */
-function laterShelly(prefix: string): string {
+function shellyGen2(prefix: string): string {
   return `product: shelly
 topics:
   - topic: '${prefix}{device}/online'
@@ -212,7 +212,7 @@ commands:
 ignore: [shellies/#]
 ---
 # Generation 2 and later
-${laterShelly('')}`;
+${shellyGen2('')}`;
 
 const thingsStack = `product: things-stack
 onlineFor: 25h
@@ -264,7 +264,7 @@ commands:
 const tasmotaWords = 'what.matches("^(RESULT|INFO[1-3]|UPTIME|MARGINS)$")';
 
 /** The YAML of the built-in profiles. `scalebus protocol show` prints it as a starting point for a custom profile. */
-export const readyProfiles: ReadonlyMap<string, string> = new Map([
+export const builtInProfiles: ReadonlyMap<string, string> = new Map([
   [
     'tasmota',
     `${tasmota('%prefix%/%topic%/')}---\n# The other usual FullTopic\n${tasmota('%topic%/%prefix%/', tasmotaWords)}`,
@@ -282,6 +282,6 @@ export const readyProfiles: ReadonlyMap<string, string> = new Map([
 export const profilesWithSetting: ReadonlyMap<string, (setting: string) => string> = new Map([
   ['tasmota', (fullTopic: string) => tasmota(fullTopic)],
   ['zigbee2mqtt', zigbee2mqtt],
-  ['shelly', (prefix: string) => laterShelly(`${prefix}/`)],
+  ['shelly', (prefix: string) => shellyGen2(`${prefix}/`)],
   ['things-stack', (product: string) => thingsStack.replace('things-stack', `'${product}'`)],
 ]);

@@ -35,10 +35,10 @@ export class ChildProducts {
     return {
       kind: 'more',
       needs: { device: parent, children },
-      read: (facts) => {
+      read: (response) => {
         for (const id of children) {
           // Requests are unordered, so another one may have named the product meanwhile.
-          const product = this.#find(client, parent, id) || facts?.products?.get(id);
+          const product = this.#find(client, parent, id) || response?.products?.get(id);
           known.set(id, product);
           this.#products.set(client, toKey(parent, id), product ?? this.#clock.wallMs());
         }
@@ -54,7 +54,7 @@ export class ChildProducts {
   #find(client: DeviceClient, parent: DeviceRef, id: string): string | undefined {
     const found = this.#products.find(client, toKey(parent, id));
     if (typeof found !== 'number') return found;
-    return Math.abs(this.#clock.wallMs() - found) < unknownMs ? '' : undefined;
+    return Math.abs(this.#clock.wallMs() - found) < negativeTtlMs ? '' : undefined;
   }
 }
 
@@ -62,7 +62,7 @@ export class ChildProducts {
  * Lifetime of a negative entry. A gateway stays connected for months, and its child may be added to the directory at
  * any time.
  */
-const unknownMs = 60_000;
+const negativeTtlMs = 60_000;
 
 /**
  * The key includes the parent, because the client of an external broker carries many parents, whose children may have

@@ -33,16 +33,16 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
   /** The protocols, with those that implement `yieldsTopic` moved to the end. */
-  readonly #yielded: readonly DeviceProtocol[];
+  readonly #yieldingLast: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /**
-   * The first protocol that each client has used. Most clients use only one, and need no entry per device in `#others`.
+   * The first protocol that each client has used. Most clients use only one, and need no entry per device in `#overrides`.
    */
-  readonly #usual = new WeakMap<DeviceClient, DeviceProtocol>();
+  readonly #defaults = new WeakMap<DeviceClient, DeviceProtocol>();
   /** The protocol of each device that has used a different one than its client's default. */
-  readonly #others = new ClientMemory<DeviceProtocol>();
+  readonly #overrides = new ClientMemory<DeviceProtocol>();
   /**
-   * Clients that have entries in `#others`. Their messages are always tracked, because a device can switch back to the
+   * Clients that have entries in `#overrides`. Their messages are always tracked, because a device can switch back to the
    * default protocol.
    */
   readonly #mixed = new WeakSet<DeviceClient>();
@@ -62,8 +62,10 @@ export class CombinedProtocol implements DeviceProtocol {
     this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
     this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
-    this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
-    this.topics = this.#yielded.flatMap(({ topics = [] }) => topics);
+    this.#yieldingLast = protocols.toSorted(
+      (one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other),
+    );
+    this.topics = this.#yieldingLast.flatMap(({ topics = [] }) => topics);
     this.listAnnounced = protocols.find(({ listAnnounced }) => listAnnounced !== undefined)?.listAnnounced;
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is not a topic of ${this.name}` };
   }
@@ -118,7 +120,7 @@ export class CombinedProtocol implements DeviceProtocol {
     const { knownTopic } = command;
     const protocol =
       knownTopic === undefined
-        ? (this.#others.find(client, `${device.product}/${device.id}`) ?? (client && this.#usual.get(client)))
+        ? (this.#overrides.find(client, `${device.product}/${device.id}`) ?? (client && this.#defaults.get(client)))
         : this.#inOrder(knownTopic).find(({ filters }) => filters?.some((one) => matchesFilter(one, knownTopic)));
     return (
       (protocol ?? this.#first)?.encode(device, command, client) ?? {
@@ -129,14 +131,14 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   #inOrder(topic: string): readonly DeviceProtocol[] {
-    return this.#yielded.at(-1)?.yieldsTopic?.(topic) === true ? this.#yielded : this.#protocols;
+    return this.#yieldingLast.at(-1)?.yieldsTopic?.(topic) === true ? this.#yieldingLast : this.#protocols;
   }
 
   #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
-    if ('fault' in decoded || (this.#usual.get(client) === protocol && !this.#mixed.has(client))) return decoded;
+    if ('fault' in decoded || (this.#defaults.get(client) === protocol && !this.#mixed.has(client))) return decoded;
     const remember = (item: DecodedItem): DecodedItem => {
       if (item.kind === 'more') {
-        return { ...item, read: (facts) => this.#rememberAll(client, item.read(facts), protocol) };
+        return { ...item, read: (response) => this.#rememberAll(client, item.read(response), protocol) };
       }
       // Do not learn from a will: a broker retains it even on topics that the device no longer uses.
       if (item.kind === 'offline') return item;
@@ -148,10 +150,10 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   #remember(client: DeviceClient, { product, id }: DeviceRef, protocol: DeviceProtocol): void {
-    const usual = this.#usual.get(client);
-    if (usual === undefined) this.#usual.set(client, protocol);
-    else if (usual !== protocol || this.#others.find(client, `${product}/${id}`) !== undefined) {
-      this.#others.set(client, `${product}/${id}`, protocol);
+    const clientDefault = this.#defaults.get(client);
+    if (clientDefault === undefined) this.#defaults.set(client, protocol);
+    else if (clientDefault !== protocol || this.#overrides.find(client, `${product}/${id}`) !== undefined) {
+      this.#overrides.set(client, `${product}/${id}`, protocol);
       this.#mixed.add(client);
     }
   }

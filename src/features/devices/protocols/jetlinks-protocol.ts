@@ -19,7 +19,7 @@ import type {
 import { orderKeyOf } from '../gateway/online-devices.js';
 import { ChildProducts } from './child-products.js';
 import { ClientMemory } from './client-memory.js';
-import { findJsonBody, isName, payloadFault, valueToPayload } from './payloads.js';
+import { findJsonBody, isName, payloadError, valueToPayload } from './payloads.js';
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -52,9 +52,9 @@ export class JetLinksProtocol implements DeviceProtocol {
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
-    const place = findPlace(message.topic);
-    if (place === undefined) return unknownTopic;
-    const { what, device } = place;
+    const parsed = parseTopic(message.topic);
+    if (parsed === undefined) return unknownTopic;
+    const { what, device } = parsed;
     // An external broker also echoes the messages that this node has sent.
     if (toDevice.has(what)) return [];
     const read = readers.get(/^event\/[^/]{1,128}$/.test(what) ? 'event/+' : what);
@@ -64,11 +64,11 @@ export class JetLinksProtocol implements DeviceProtocol {
     if (!isRecord(body)) {
       // Without the leading slash, such a topic often belongs to another program on the broker, as in
       // `home/door/online`.
-      if (place.isBare && !isRequest) return unknownTopic;
-      return { ...payloadFault('a message of JetLinks is a JSON object'), sender: device };
+      if (parsed.isBare && !isRequest) return unknownTopic;
+      return { ...payloadError('a message of JetLinks is a JSON object'), sender: device };
     }
-    if (read === undefined) return this.#tellTime(place, body, client);
-    return this.#withOrigin(place, body, client, (origin) => {
+    if (read === undefined) return this.#respondWithTime(parsed, body, client);
+    return this.#withOrigin(parsed, body, client, (origin) => {
       const decoded = read(origin, body, what);
       if ('fault' in decoded) return { ...decoded, sender: origin.device };
       return isRequest ? [decoded, accepted].flat() : decoded;
@@ -77,9 +77,9 @@ export class JetLinksProtocol implements DeviceProtocol {
 
   /** The client id of a device is its device id. Any other client is only an observer. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    const place = findPlace(filter);
-    if (place === undefined || place.device.product === '+' || !hasCommands(place)) return undefined;
-    const { device, isBare } = place;
+    const parsed = parseTopic(filter);
+    if (parsed === undefined || parsed.device.product === '+' || !hasCommands(parsed)) return undefined;
+    const { device, isBare } = parsed;
     // A pooled client has no id of its own: each of its requests comes from the device in the path.
     if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
     this.#isBare.set(client, orderKeyOf(device), isBare);
@@ -95,10 +95,10 @@ export class JetLinksProtocol implements DeviceProtocol {
   }
 
   findRoute({ path }: DeviceRequest): RequestRoute | undefined {
-    const place = findPlace(path);
-    if (place === undefined || !(isOwn(place.what) || commandPaths.has(place.what))) return undefined;
+    const parsed = parseTopic(path);
+    if (parsed === undefined || !(isFromDevice(parsed.what) || commandPaths.has(parsed.what))) return undefined;
     // JetLinks takes the device from the path, and its secret from `Authorization: Bearer`.
-    return { topic: path, user: orderKeyOf(place.device) };
+    return { topic: path, user: orderKeyOf(parsed.device) };
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
@@ -116,21 +116,21 @@ export class JetLinksProtocol implements DeviceProtocol {
     return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: request.isAnswer === true ? 'none' : 'id' };
   }
 
-  #toTopic({ device, child }: Pick<Place, 'device' | 'child'>, what: string, client?: DeviceClient): string {
+  #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, what: string, client?: DeviceClient): string {
     const name = orderKeyOf(device);
     // HTTP and CoAP paths never have the leading slash.
     const isBare = this.#isBare.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
     return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${what}`;
   }
 
-  #tellTime(place: Place, { messageId }: Body, client: DeviceClient): Decoded {
+  #respondWithTime(parsed: ParsedTopic, { messageId }: Body, client: DeviceClient): Decoded {
     const payload = textToBytes(JSON.stringify({ messageId, timestamp: Math.floor(this.#clock.wallMs()) }));
-    const topic = this.#toTopic(place, 'time-sync/reply', client);
+    const topic = this.#toTopic(parsed, 'time-sync/reply', client);
     return { kind: 'send', message: { topic, payload, qos: 0, headers: {}, isPushed: true } };
   }
 
-  #withOrigin(place: Place, body: Body, client: DeviceClient, read: (origin: DeviceOrigin) => Decoded): Decoded {
-    const { device, child } = place;
+  #withOrigin(parsed: ParsedTopic, body: Body, client: DeviceClient, read: (origin: DeviceOrigin) => Decoded): Decoded {
+    const { device, child } = parsed;
     const { timestamp, headers } = body;
     const timeMs = findNumber(timestamp);
     // Devices without a clock send 0.
@@ -145,7 +145,7 @@ export class JetLinksProtocol implements DeviceProtocol {
 }
 
 /** A parsed topic. `what` is the part after the device and the child. */
-interface Place {
+interface ParsedTopic {
   readonly device: DeviceRef;
   readonly child: string | undefined;
   readonly what: string;
@@ -153,7 +153,7 @@ interface Place {
   readonly isBare: boolean;
 }
 
-function findPlace(topic: string): Place | undefined {
+function parseTopic(topic: string): ParsedTopic | undefined {
   const [, slash, product, id, child, what] =
     /^(\/?)([^/]+)\/([^/]+)\/(?:child(?:-reply)?\/([^/]{1,128})\/)?(.+)$/.exec(topic) ?? [];
   if (!isName(product) || !isName(id) || what === undefined) return undefined;
@@ -166,7 +166,7 @@ function toOwner(slash: string, what: string): TopicOwner {
   return { topic: `${slash}${named}/${what}`, device: what.startsWith('child') ? '*' : named, senders: [named] };
 }
 
-function isOwn(what: string): boolean {
+function isFromDevice(what: string): boolean {
   return readers.has(what) || what === 'time-sync' || what.startsWith('event/');
 }
 
@@ -174,7 +174,7 @@ function isOwn(what: string): boolean {
  * Whether a filter covers commands. Without the leading slash it may belong to another protocol, so it must clearly
  * match the commands of JetLinks.
  */
-function hasCommands({ isBare, child, what }: Place): boolean {
+function hasCommands({ isBare, child, what }: ParsedTopic): boolean {
   return !isBare || child !== undefined || what === '#' || commandPaths.has(what.split('/')[0] ?? '');
 }
 
@@ -244,7 +244,7 @@ function nameToTopic(name: string): string {
 
 function readReport(origin: DeviceOrigin, { properties }: Body): Decoded {
   if (!isRecord(properties)) {
-    return payloadFault('a report has properties, such as {"properties":{"temperature":21.5}}');
+    return payloadError('a report has properties, such as {"properties":{"temperature":21.5}}');
   }
   return { kind: 'report', ...origin, properties };
 }
@@ -255,7 +255,7 @@ function readAsEvent(origin: DeviceOrigin, data: Body, what: string): DecodedIte
 
 function readReply(origin: DeviceOrigin, body: Body): Decoded {
   const { messageId: commandId, properties, output, code, message } = body;
-  if (!isName(commandId)) return payloadFault('a reply needs the messageId of its command');
+  if (!isName(commandId)) return payloadError('a reply needs the messageId of its command');
   const success = body['success'] !== false && body['success'] !== 'false';
   const reply: DecodedItem = {
     kind: 'reply',
@@ -274,12 +274,12 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
 function readOtherReply(origin: DeviceOrigin, body: Body, what: string): Decoded {
   const event = readAsEvent(origin, body, what);
   if (!isName(body['messageId'])) return event;
-  const output = Object.fromEntries(Object.entries(body).filter(([name]) => !usualFields.has(name)));
+  const output = Object.fromEntries(Object.entries(body).filter(([name]) => !commonFields.has(name)));
   const reply = readReply(origin, { ...body, properties: undefined, output });
   return 'fault' in reply ? reply : [event, reply].flat();
 }
 
-const usualFields = new Set(['messageId', 'messageType', 'deviceId', 'timestamp', 'headers', 'success']);
+const commonFields = new Set(['messageId', 'messageType', 'deviceId', 'timestamp', 'headers', 'success']);
 
 interface Request {
   readonly what: string;
@@ -293,7 +293,7 @@ function toRequest({ name, input }: DeviceCommand): Request | DeviceFault {
     return { what: 'properties/read', body: { messageType: 'READ_PROPERTY', properties: [input ?? []].flat() } };
   }
   const fields = input ?? {};
-  if (!isRecord(fields)) return payloadFault(`the input of ${name} is an object of names and values`);
+  if (!isRecord(fields)) return payloadError(`the input of ${name} is an object of names and values`);
   if (name === 'write') {
     return { what: 'properties/write', body: { messageType: 'WRITE_PROPERTY', properties: fields } };
   }

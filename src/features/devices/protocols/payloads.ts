@@ -14,7 +14,7 @@ export function isName(value: unknown): value is string {
 }
 
 /** Creates the error for an invalid payload or command input. */
-export function payloadFault(why: string): DeviceFault {
+export function payloadError(why: string): DeviceFault {
   return { fault: 'payload-invalid', why };
 }
 
@@ -45,26 +45,26 @@ export function findJsonBody(payload: Uint8Array): unknown {
 export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
   if (isBytes(value)) return value;
   if (value === undefined || value === null || typeof value === 'string') return textToBytes(value ?? '');
-  const fault = findJsonError(value, isDate);
-  return fault === undefined
+  const error = findJsonError(value, isDate);
+  return error === undefined
     ? textToBytes(JSON.stringify(value))
-    : payloadFault(`${fault.path || 'input'}: ${fault.why}`);
+    : payloadError(`${error.path || 'input'}: ${error.why}`);
 }
 
 /**
  * Returns the readable items of a list, followed by one error for the others. The error comes last, so that it does not
  * mask the refusal of a device.
  */
-export function withFaults(
+export function withErrors(
   items: readonly DecodedItem[],
-  faults: readonly string[],
+  errors: readonly string[],
   from: Pick<DeviceFault, 'sender'>,
 ): Decoded {
-  const [first] = faults;
+  const [first] = errors;
   if (first === undefined) return items;
-  const fault = {
-    ...payloadFault(faults.length === 1 ? first : `${faults.length} items are unreadable; ${first}`),
+  const error = {
+    ...payloadError(errors.length === 1 ? first : `${errors.length} items are unreadable; ${first}`),
     ...from,
   };
-  return items.length === 0 ? fault : [...items, { kind: 'more', read: () => fault }];
+  return items.length === 0 ? error : [...items, { kind: 'more', read: () => error }];
 }

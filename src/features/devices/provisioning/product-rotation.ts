@@ -9,7 +9,7 @@ import { resources } from '../../../state/resources/feature.js';
 import { productsOf } from '../api/node-products.js';
 import type { RotatedSecret } from '../api/rotations.js';
 
-const todo = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
+const manualAdvice = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
 
 /**
  * Commits the resource of a product with a new secret, and with its current one as `oldSecret`. Rejects with
@@ -18,19 +18,19 @@ const todo = 'change secret, oldSecret and oldSecretUntil in its file, and apply
 export async function writeProductSecret(node: HostNode, name: string, rotated: RotatedSecret): Promise<void> {
   const id = `product/${name}`;
   const resource = await readRunning(node, id);
-  const [present, old] = productsOf(node).find(name)?.provisioning?.secrets ?? [];
-  if (present === undefined) throw new ClusterError('not-found', `${id} has no provisioning`);
+  const [current, old] = productsOf(node).find(name)?.provisioning?.secrets ?? [];
+  if (current === undefined) throw new ClusterError('not-found', `${id} has no provisioning`);
   const nowMs = node.parts.clock.wallMs();
   const hasOverlap = rotated.oldUntilMs > nowMs;
   if (hasOverlap && old !== undefined && old.untilMs > nowMs) {
-    throw new ClusterError('conflict', `an old secret of ${id} still counts: wait, or ${todo}`);
+    throw new ClusterError('conflict', `an old secret of ${id} still counts: wait, or ${manualAdvice}`);
   }
   const text = replaceSecrets(resource.text, 'provisioning', {
     secret: rotated.secret,
-    oldSecret: hasOverlap ? present.text : undefined,
+    oldSecret: hasOverlap ? current.text : undefined,
     oldSecretUntil: hasOverlap ? timeToText(rotated.oldUntilMs) : undefined,
   });
-  if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${todo}`);
+  if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${manualAdvice}`);
   // Make the commit conditional on the revision, because the document text does not show that someone has changed the
   // secret.
   const before = { [id]: resource.revision };

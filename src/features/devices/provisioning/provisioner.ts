@@ -60,7 +60,7 @@ export class Provisioner {
     const claim = { name, secret, remote };
     const { product } = nameToRef(name);
     const guess = toGuess(product, claim);
-    if (this.#findSecretEndMs(product, secret) !== undefined && guesses.allows(guess)) {
+    if (this.#findSecretExpiryMs(product, secret) !== undefined && guesses.allows(guess)) {
       const admission = await this.#admit(claim);
       // Check the limit again, because concurrent guesses have all passed the first check.
       if (admission !== undefined && guesses.allows(guess)) {
@@ -91,7 +91,7 @@ export class Provisioner {
     // All guesses for a key share one counter, so that the limit does not reveal which secret is correct.
     const guess = toGuess(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
-    const product = products.find((one) => this.#findSecretEndMs(one, secret) !== undefined);
+    const product = products.find((one) => this.#findSecretExpiryMs(one, secret) !== undefined);
     guesses.recordResult(guess, product !== undefined);
     if (product === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
     const device = { product, id: id ?? this.#devices.secrets.generateSecret() };
@@ -113,7 +113,7 @@ export class Provisioner {
       if (device === claim.name) return this.#enrol(claim, secretName);
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
-    const endMs = this.#findSecretEndMs(nameToRef(claim.name).product, claim.secret) ?? 0;
+    const endMs = this.#findSecretExpiryMs(nameToRef(claim.name).product, claim.secret) ?? 0;
     const untilMs = Math.min(majorityMs(clock) + enrolMs, endMs);
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
@@ -148,7 +148,7 @@ export class Provisioner {
       this.#devices.host.log(device, 'refused', `it is not provisioned: ${why}`);
       throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
     };
-    if (this.#findSecretEndMs(device.product, claim.secret) === undefined) {
+    if (this.#findSecretExpiryMs(device.product, claim.secret) === undefined) {
       return refuse('the secret of its product has changed');
     }
     if (misleadingId.test(device.id)) return refuse('its id reads as a pattern or a path');
@@ -157,7 +157,7 @@ export class Provisioner {
   }
 
   /** Returns the time at which this product secret expires, or `undefined` if it is wrong or has expired. */
-  #findSecretEndMs(product: string, secret: Uint8Array): number | undefined {
+  #findSecretExpiryMs(product: string, secret: Uint8Array): number | undefined {
     const { secrets } = hostOf(this.#node).environment;
     const nowMs = majorityMs(this.#node.parts.clock);
     // Compare hashes, which all have the same length, so that the timing reveals nothing.

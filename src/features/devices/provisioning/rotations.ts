@@ -10,7 +10,7 @@ import type { SecretChanges } from '../directory/secrets/secret-changes.js';
 import { secretsContract } from './secret-operations.js';
 import { rotationInputs, secretName } from './rotation-fields.js';
 
-const usualOverlapMs = 86_400_000;
+const defaultOverlapMs = 86_400_000;
 /** Maximum length of a secret. A directory entry must hold several old secrets within 16 KiB. */
 const secretLengthMax = 1024;
 
@@ -22,11 +22,11 @@ export async function rotateDevice(
   options: DeviceRotationOptions = {},
 ): Promise<RotatedSecret> {
   const given = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
-  const { name = 'password', secret = changes.generateSecret(), overlapMs = usualOverlapMs } = given;
+  const { name = 'password', secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = given;
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
   }
-  check(node, secret);
+  checkRotation(node, secret);
   return { secret, oldUntilMs: await changes.rotate(toName(device), name, secret, overlapMs) };
 }
 
@@ -38,21 +38,21 @@ export async function rotateProduct(
   options: RotationOptions = {},
 ): Promise<RotatedSecret> {
   const given = read(fields(rotationInputs), options, { of: 'rotateProduct' });
-  const { secret = changes.generateSecret(), overlapMs = usualOverlapMs } = given;
-  check(node, secret);
+  const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = given;
+  checkRotation(node, secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
   await (await import('./product-rotation.js')).writeProductSecret(node, product, { secret, oldUntilMs });
   return { secret, oldUntilMs };
 }
 
-function check({ rpc }: HostNode, secret: string): void {
+function checkRotation({ rpc }: HostNode, secret: string): void {
   if (secret.length > secretLengthMax) {
     throw new ClusterError('invalid-options', `option secret: give at most ${secretLengthMax} characters`);
   }
   // A node of an older release would refuse the old secret immediately, and would never close the connections that used
   // it.
-  const able = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
-  const older = findMissingCapability(rpc.instances(holderContract.name), ({ node }) => able.has(node));
+  const capable = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
+  const older = findMissingCapability(rpc.instances(holderContract.name), ({ node }) => capable.has(node));
   if (older.length === 0) return;
   throw new ClusterError('incompatible', `these nodes know no overlap: ${older.join(', ')}; upgrade them first`);
 }

@@ -42,7 +42,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   readonly #waiting: (readonly [ClientMessage, Mark])[] = [];
   #state: 'connecting' | 'ready' | 'ended' = 'connecting';
   /** Messages received before the SUBACK. A broker may send a queued command before it confirms the subscription. */
-  #early: (readonly [string, Uint8Array])[] | undefined;
+  #earlyMessages: (readonly [string, Uint8Array])[] | undefined;
 
   constructor(clock: Clock, connection: Connection, { name, password, filters }: LinkLogin, owner: LinkOwner) {
     this.#clock = clock;
@@ -94,14 +94,15 @@ export class DeviceLink implements ClientOwner<Mark> {
     if (why !== undefined) return this.failed('refused', why);
     this.#state = 'ready';
     this.#owner.onReady();
-    for (const [topic, payload] of this.#early?.splice(0) ?? []) this.#owner.onMessage(topic, payload);
+    for (const [topic, payload] of this.#earlyMessages?.splice(0) ?? []) this.#owner.onMessage(topic, payload);
     return undefined;
   }
 
   message(packet: PublishPacket): void {
     this.#client.machine.acknowledge(packet);
     if (this.#state === 'ready') this.#owner.onMessage(packet.topic, packet.payload);
-    else if ((this.#early ??= []).length < waitingMax) this.#early.push([packet.topic, new Uint8Array(packet.payload)]);
+    else if ((this.#earlyMessages ??= []).length < waitingMax)
+      this.#earlyMessages.push([packet.topic, new Uint8Array(packet.payload)]);
   }
 
   skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void {

@@ -31,12 +31,12 @@ export class DialQueue {
   /** Queues a dialer. Its `dial` is never called synchronously. */
   add(dialer: Dialer): void {
     this.#waiting.add(dialer);
-    this.#plan();
+    this.#schedule();
   }
 
   /** Frees the slot of a dialer that has connected or failed. */
   release(dialer: Dialer): void {
-    if (this.#connecting.delete(dialer)) this.#plan();
+    if (this.#connecting.delete(dialer)) this.#schedule();
   }
 
   stop(): void {
@@ -44,7 +44,7 @@ export class DialQueue {
     this.#alarm.stop();
   }
 
-  #plan(): void {
+  #schedule(): void {
     if (this.#waiting.size === 0 || this.#connecting.size >= connectingMax) return;
     const nowMs = this.#clock.now();
     this.#alarm.set(nowMs + Math.ceil(this.#rate.waitMs(nowMs, 1)));
@@ -58,6 +58,6 @@ export class DialQueue {
       this.#connecting.add(dialer);
       dialer.dial();
     }
-    this.#plan();
+    this.#schedule();
   }
 }

@@ -14,7 +14,7 @@ export interface Download {
 }
 
 /** A download is aborted if a whole period of this length passes without a byte. */
-const silentMs = 30_000;
+const idleTimeoutMs = 30_000;
 
 /** Runs the HTTP downloads of all devices. Each needs a file descriptor, so downloads above `runningMax` are queued. */
 export class HttpDownloads {
@@ -67,8 +67,8 @@ export class HttpDownloads {
   async #read(download: Download, abort: AbortController): Promise<void> {
     const { url, offset } = download;
     let [at, checkedAt] = [offset, offset];
-    const endWatch = every(this.#clock, silentMs, () => {
-      if (at === checkedAt) abort.abort(new ClusterError('deadline-exceeded', `no byte for ${silentMs / 1000} s`));
+    const endWatch = every(this.#clock, idleTimeoutMs, () => {
+      if (at === checkedAt) abort.abort(new ClusterError('deadline-exceeded', `no byte for ${idleTimeoutMs / 1000} s`));
       checkedAt = at;
     });
     try {
@@ -82,8 +82,8 @@ export class HttpDownloads {
       }
       // A server that does not support ranges sends the whole file.
       if (statusCode === 200) at = 0;
-      const pieces: AsyncIterable<Uint8Array> = response;
-      for await (const bytes of pieces) {
+      const chunks: AsyncIterable<Uint8Array> = response;
+      for await (const bytes of chunks) {
         if (abort.signal.aborted) return;
         download.onBytes(at, bytes);
         at += bytes.length;

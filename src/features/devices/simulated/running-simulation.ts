@@ -14,7 +14,7 @@ import type { SimulationSettings } from './options.js';
 export const filesAdvice = 'raise the limit with ulimit -n, or divide the devices among several processes';
 
 /** Error messages for the system error codes that mean that file descriptors or ports ran out. */
-const exhausted: Readonly<Record<string, string>> = {
+const exhaustionMessages: Readonly<Record<string, string>> = {
   EMFILE: `this process may open no more files: ${filesAdvice}`,
   ENFILE: 'this machine may open no more files: raise its limit, or use several machines',
   EADDRNOTAVAIL:
@@ -40,9 +40,9 @@ const countOf: Readonly<Partial<Record<SimulatedEvent['kind'], keyof Counts>>> =
  * Maximum time that `stop` waits for connections to close. It exceeds both the dial timeout and the time that a closing
  * connection waits for its peer.
  */
-const stopMs = 20_000;
+const stopTimeoutMs = 20_000;
 /** Lower bound on the number of ports that any system has for outgoing connections. */
-const portsLeast = 10_000;
+const portsMin = 10_000;
 
 /** The simulation that `simulateDevices` returns. It owns the driver of each device, and collects their statistics. */
 export class RunningSimulation implements DeviceSimulation {
@@ -58,7 +58,7 @@ export class RunningSimulation implements DeviceSimulation {
   #connections = 0;
   #isStopping = false;
   /** The error that stopped the simulation, if any. */
-  #fault: ClusterError | undefined;
+  #error: ClusterError | undefined;
 
   constructor(deps: SimulationDeps, ids: readonly string[], settings: SimulationSettings) {
     const { seed, failing, fails, password, behavior, rate } = settings;
@@ -117,7 +117,7 @@ export class RunningSimulation implements DeviceSimulation {
     const waitMs = timeoutMs ?? 60_000 + Math.ceil((2000 * counts.devices) / this.#settings.rate);
     const isOver = (): boolean => counts.online === counts.devices || this.#isStopping;
     const isInTime = await waitUntil(this.#context.clock, waitMs, isOver, this.#listen);
-    if (this.#isStopping) throw this.#fault ?? new ClusterError('stopped', 'the simulation has stopped');
+    if (this.#isStopping) throw this.#error ?? new ClusterError('stopped', 'the simulation has stopped');
     if (isInTime) return;
     const text = `${counts.online} of ${counts.devices} simulated devices are online after ${waitMs} ms`;
     throw new ClusterError('deadline-exceeded', [text, this.#lastProblem ?? []].flat().join(': '));
@@ -125,7 +125,7 @@ export class RunningSimulation implements DeviceSimulation {
 
   async ended(): Promise<void> {
     await this.#stopped.promise;
-    if (this.#fault !== undefined) throw this.#fault;
+    if (this.#error !== undefined) throw this.#error;
   }
 
   stop(): Promise<void> {
@@ -137,7 +137,9 @@ export class RunningSimulation implements DeviceSimulation {
     for (const driver of this.#drivers.values()) driver.stop();
     this.#counts.online = 0;
     this.#changes.tell();
-    void waitUntil(clock, stopMs, () => this.#connections === 0, this.#listen).then(() => this.#stopped.resolve());
+    void waitUntil(clock, stopTimeoutMs, () => this.#connections === 0, this.#listen).then(() =>
+      this.#stopped.resolve(),
+    );
     return this.#stopped.promise;
   }
 
@@ -158,15 +160,15 @@ export class RunningSimulation implements DeviceSimulation {
 
   #checkExhausted(cause: unknown): void {
     const code = findSystemCode(readField(cause, 'cause') ?? cause) ?? '';
-    const text = exhausted[code];
+    const text = exhaustionMessages[code];
     // EADDRNOTAVAIL also occurs for an address that this machine cannot use at all. With few connections, it does not
     // mean that the ports ran out.
-    if (text === undefined || (code === 'EADDRNOTAVAIL' && this.#connections < portsLeast)) return;
+    if (text === undefined || (code === 'EADDRNOTAVAIL' && this.#connections < portsMin)) return;
     this.#fail(new ClusterError('overloaded', `${this.#counts.online} devices are online, and ${text}`, { cause }));
   }
 
   #fail(error: ClusterError): void {
-    if (!this.#isStopping) this.#fault = error;
+    if (!this.#isStopping) this.#error = error;
     void this.stop();
   }
 }

@@ -21,7 +21,7 @@ import { filesAdvice, RunningSimulation } from './running-simulation.js';
 /** File descriptors reserved for Node.js itself and a few downloads. */
 const filesReserve = 64;
 const downloadsMax = 200;
-const dialMs = 10_000;
+const dialTimeoutMs = 10_000;
 const levelRule = 'with 1 to 64 characters, and without / + #';
 
 /** Implements `simulateDevices`. */
@@ -78,6 +78,6 @@ function createDials(clock: Clock, urls: readonly string[], tls: ConnectTls): re
       throw new ClusterError('invalid-options', 'give each broker as mqtt://HOST:PORT or mqtts://HOST:PORT');
     }
     const dialer = scheme === 'mqtts' ? (secure ??= createTlsDialer(clock, tls)) : plain;
-    return () => dialer.dial(address, { timeoutMs: dialMs });
+    return () => dialer.dial(address, { timeoutMs: dialTimeoutMs });
   });
 }

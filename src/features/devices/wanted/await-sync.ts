@@ -33,8 +33,8 @@ export async function awaitSync(
   const { clock } = terminal;
   const endMs = clock.now() + waitMs;
   const filter = toFilter(target);
-  const countAll = async (wanted: WantedState): Promise<{ all: number; online: number }> => {
-    const counts = await count({ ...filter, wanted });
+  const countAll = async (syncState: WantedState): Promise<{ all: number; online: number }> => {
+    const counts = await count({ ...filter, wanted: syncState });
     return { all: Object.values(counts).reduce((sum, one) => sum + one, 0), online: counts.online };
   };
   for (let shown = ''; ;) {

@@ -12,13 +12,13 @@ import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js'
 import type { DirectoryContext } from '../directory/directory-context.js';
 import { bytesPerDevice } from '../directory/directory-budget.js';
 import type { Goal } from './machine/device-sync.js';
-import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
+import { hasValues, emptySpec, optionsOf, type DesiredSpec } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';
-import { isRemoved, type WishRows } from './wish-table.js';
+import { isRemoved, type DesiredRows } from './wish-table.js';
 
 /** Desired values that apply to a device: its own, or those of one of its labels or of its product. */
 interface Layer {
-  readonly wish: Wish;
+  readonly wish: DesiredSpec;
   readonly isOfLabel: boolean;
 }
 
@@ -29,14 +29,14 @@ const cachedMax = 256;
  * This node's cache of the desired values of products and labels. It merges them with a device's own desired values
  * into the `Goal` of that device. The rows stay encoded, which takes far less memory.
  */
-export class KnownWishes {
+export class DesiredCache {
   readonly #products: DirectoryContext['products'];
   readonly #throttle: TurnBudget;
   readonly #wire: DirectoryWire;
   /** Encoded rows by target, including tombstones. */
   #rows: ReadonlyMap<string, Uint8Array> = new Map();
   /** Targets in `#rows` that are not tombstones. */
-  readonly #wanting = new Set<string>();
+  readonly #activeTargets = new Set<string>();
   /**
    * Cache of goals. Devices with the same product and labels share one goal, unless they have desired values of their
    * own.
@@ -55,15 +55,15 @@ export class KnownWishes {
    */
   replace(rows: ReadonlyMap<string, Uint8Array>): ReadonlySet<string | undefined> {
     const tenants = new Set<string | undefined>();
-    for (const target of this.#wanting) {
-      if (!rows.has(target) && this.#wanting.delete(target)) tenants.add(findTenant(target));
+    for (const target of this.#activeTargets) {
+      if (!rows.has(target) && this.#activeTargets.delete(target)) tenants.add(findTenant(target));
     }
     for (const [target, bytes] of rows) {
       const earlier = this.#rows.get(target);
       if (earlier !== undefined && sameBytes(earlier, bytes)) continue;
       tenants.add(findTenant(target));
-      if (isRemoved(bytes, this.#wire)) this.#wanting.delete(target);
-      else this.#wanting.add(target);
+      if (isRemoved(bytes, this.#wire)) this.#activeTargets.delete(target);
+      else this.#activeTargets.add(target);
     }
     this.#rows = rows;
     this.#goals.clear();
@@ -71,32 +71,32 @@ export class KnownWishes {
   }
 
   /** Returns the desired values of a target, which may be a tombstone. */
-  find(target: string): Wish {
+  find(target: string): DesiredSpec {
     const bytes = this.#rows.get(target);
-    return bytes === undefined ? noWish : this.#wire.decode(bytes);
+    return bytes === undefined ? emptySpec : this.#wire.decode(bytes);
   }
 
   /** Returns the cached rows that are missing from `rows`, or are older there. */
-  listNewerThan(rows: WishRows): WishRows {
+  listNewerThan(rows: DesiredRows): DesiredRows {
     const others = new Map(rows);
     return [...this.#rows].filter(([target, bytes]) => {
       const other = others.get(target);
       if (other === undefined || sameBytes(other, bytes)) return other === undefined;
-      return this.#wire.decode<Wish>(bytes).changedMs > this.#wire.decode<Wish>(other).changedMs;
+      return this.#wire.decode<DesiredSpec>(bytes).changedMs > this.#wire.decode<DesiredSpec>(other).changedMs;
     });
   }
 
   /** Lists the selected targets that have desired values, sorted by target. */
-  list(isAsked: (target: string) => boolean): readonly WantedValues[] {
-    return [...this.#wanting]
-      .filter(isAsked)
+  list(isSelected: (target: string) => boolean): readonly WantedValues[] {
+    return [...this.#activeTargets]
+      .filter(isSelected)
       .toSorted()
       .map((target) => Object.assign({ target }, this.find(target)));
   }
 
   /** Returns the goal of a device, or `undefined` if it has no desired values. Runs for each write of a record. */
   findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
-    const targets = this.#wanting.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
+    const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
     const own = hasValues(wish) ? wish : undefined;
     if (targets.length === 0 && own === undefined) return undefined;
     const productName = nameToRef(name).product;
@@ -113,8 +113,8 @@ export class KnownWishes {
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
       ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
     ];
-    const fault = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
-    const goal = joinLayers(layers, product, fault);
+    const error = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
+    const goal = joinLayers(layers, product, error);
     if (this.#goals.size >= cachedMax) this.#goals.clear();
     this.#goals.set(key, { product, goal });
     return goal;
@@ -127,9 +127,9 @@ export class KnownWishes {
       .toSorted()
       .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
       // Check with `selects`, because a label's name can look like the name of a tenant's label.
-      .filter((target) => this.#wanting.has(target) && isLabelSelector(target) && selects(target, name, labels));
+      .filter((target) => this.#activeTargets.has(target) && isLabelSelector(target) && selects(target, name, labels));
     const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
-    return this.#wanting.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
+    return this.#activeTargets.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
   }
 }
 
@@ -137,25 +137,25 @@ export class KnownWishes {
 function joinLayers(
   layers: readonly Layer[],
   product: Product | undefined,
-  given: string | undefined,
+  initialError: string | undefined,
 ): Goal | undefined {
   const seen = new Set<string>();
   const values = new Map<string, unknown>();
   const options = new Map<string, WantOptions>();
-  let fault = given;
+  let error = initialError;
   let size = 0;
   for (const { wish, isOfLabel } of layers) {
     const added: [string, unknown][] = [];
     for (const [name, value] of Object.entries(wish.values)) {
-      if (seen.has(name) || (isOfLabel && lacksProperty(product, name))) continue;
+      if (seen.has(name) || (isOfLabel && isPropertyMissing(product, name))) continue;
       seen.add(name);
       const checked = checkValue(product, name, value);
-      if ('why' in checked) fault ??= checked.why;
+      if ('why' in checked) error ??= checked.why;
       else added.push([name, checked.value]);
     }
     for (const [name, value] of added) size += sizeOfValue(name, value);
     if (!fitsLimits(values.size + added.length, size)) {
-      fault ??= 'its desired values are more than the latest values of a device may be';
+      error ??= 'its desired values are more than the latest values of a device may be';
       break;
     }
     for (const [name, value] of added) {
@@ -164,10 +164,10 @@ function joinLayers(
       if (own !== undefined) options.set(name, own);
     }
   }
-  return values.size === 0 && fault === undefined ? undefined : toGoal(values, options, fault);
+  return values.size === 0 && error === undefined ? undefined : toGoal(values, options, error);
 }
 
-function lacksProperty(product: Product | undefined, name: string): boolean {
+function isPropertyMissing(product: Product | undefined, name: string): boolean {
   return product?.model.properties !== undefined && !hasProperty(product, name);
 }
 
@@ -183,10 +183,10 @@ function checkValue(product: Product | undefined, name: string, value: unknown):
 function toGoal(
   values: ReadonlyMap<string, unknown>,
   options: ReadonlyMap<string, WantOptions>,
-  fault: string | undefined,
+  error: string | undefined,
 ): Goal {
   const sorted = [...values.keys()].toSorted().map((name) => [name, values.get(name), options.get(name)]);
-  const text = JSON.stringify([sorted, fault]);
+  const text = JSON.stringify([sorted, error]);
   const digest = (hashText(text) >>> 0) * 2 ** 20 + (hashText(text, 1) >>> 12) + 1;
-  return { values: Object.fromEntries(values), options: Object.fromEntries(options), digest, fault };
+  return { values: Object.fromEntries(values), options: Object.fromEntries(options), digest, fault: error };
 }

@@ -6,12 +6,12 @@ import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { type Products, productsOf } from '../api/node-products.js';
-import type { WantedParts } from '../directory/node-devices.js';
+import type { DesiredStateParts } from '../directory/node-devices.js';
 import { Rounds } from '../directory/rounds.js';
-import { KnownWishes } from './known-wishes.js';
-import { changeWish, hasValues, noWish, type Wish, type WishChange } from './machine/wish.js';
-import type { RunningWanted } from './wanted-gate.js';
-import { WantedRecords } from './wanted-records.js';
+import { DesiredCache } from './known-wishes.js';
+import { applyDesiredChange, hasValues, emptySpec, type DesiredSpec, type DesiredChange } from './machine/wish.js';
+import type { RunningDesiredState } from './wanted-gate.js';
+import { DesiredReconciler } from './wanted-records.js';
 import {
   checkByModels,
   checkOwnName,
@@ -21,43 +21,43 @@ import {
   toChange,
   toTarget,
 } from './wish-checks.js';
-import { WishTable } from './wish-table.js';
+import { DesiredTable } from './wish-table.js';
 import { deviceMetrics } from '../device-metrics.js';
 
-/** Entry point of the lazily loaded desired-state code (`wantedCode`). */
-export function extend(host: FeatureHost): (parts: WantedParts) => RunningWanted {
-  return (parts) => new NodeWanted(host, parts);
+/** Entry point of the lazily loaded desired-state code (`desiredStateExtension`). */
+export function extend(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
+  return (parts) => new NodeDesiredState(host, parts);
 }
 
-const restoredAtOnce = 64;
+const restoreBatchSize = 64;
 
 /**
  * Desired state on one node. It applies changes, keeps its cache in sync with the table of products and labels
- * (`WishTable`), and reconciles the devices whose records this node owns (`WantedRecords`).
+ * (`DesiredTable`), and reconciles the devices whose records this node owns (`DesiredReconciler`).
  */
-class NodeWanted implements RunningWanted {
+class NodeDesiredState implements RunningDesiredState {
   readonly known: Promise<void>;
-  readonly #parts: WantedParts;
+  readonly #parts: DesiredStateParts;
   readonly #products: Products;
-  readonly #table: WishTable;
-  readonly #wishes: KnownWishes;
-  readonly #records: WantedRecords;
+  readonly #table: DesiredTable;
+  readonly #cache: DesiredCache;
+  readonly #records: DesiredReconciler;
   readonly #rounds: Rounds;
   readonly #metrics: CounterMetrics;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   /** A queued read of the table that has not started yet. All callers of `refresh` share it until it starts. */
-  #nextReading: Promise<void> | undefined;
+  #queuedRead: Promise<void> | undefined;
   /** Digest of the table at the last read. The owner sends no rows while it still matches. */
   #digest: number | undefined;
   #onKnown: () => void = () => undefined;
 
-  constructor(host: FeatureHost, parts: WantedParts) {
+  constructor(host: FeatureHost, parts: DesiredStateParts) {
     const { context, deps, owner } = parts;
     this.#parts = parts;
     this.#products = productsOf(host);
-    this.#table = new WishTable(context, deps);
-    this.#wishes = new KnownWishes(context, deps.wire);
-    this.#records = new WantedRecords(context, owner, deps.holders, this.#wishes);
+    this.#table = new DesiredTable(context, deps);
+    this.#cache = new DesiredCache(context, deps.wire);
+    this.#records = new DesiredReconciler(context, owner, deps.holders, this.#cache);
     this.known = new Promise((resolve) => {
       this.#onKnown = resolve;
     });
@@ -94,15 +94,15 @@ class NodeWanted implements RunningWanted {
       return hasValues(wish) ? [{ target: target.name, ...wish }] : [];
     }
     await this.refresh();
-    return this.#wishes.list((one) => (target === undefined ? findTenant(one) === tenant : one === target.name));
+    return this.#cache.list((one) => (target === undefined ? findTenant(one) === tenant : one === target.name));
   }
 
   refresh(): Promise<void> {
-    this.#nextReading ??= this.#inTurn(() => {
-      this.#nextReading = undefined;
+    this.#queuedRead ??= this.#serialize(() => {
+      this.#queuedRead = undefined;
       return this.#read();
     });
-    return this.#nextReading;
+    return this.#queuedRead;
   }
 
   onMembersChanged(): void {
@@ -118,11 +118,11 @@ class NodeWanted implements RunningWanted {
 
   async #change(
     { kind, name }: Target,
-    change: WishChange,
-  ): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
+    change: DesiredChange,
+  ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
     const { owner, deps } = this.#parts;
     if (kind === 'device') return owner.call(name, 'want', change);
-    const result = await this.#table.call(name, 'change', { ...change, known: this.#wishes.find(name) });
+    const result = await this.#table.call(name, 'change', { ...change, known: this.#cache.find(name) });
     // Refresh all nodes now, because the caller may count the pending devices next. The owner of the table later
     // notifies any node that does not respond.
     await deps.holders.refreshDesiredValues();
@@ -139,21 +139,24 @@ class NodeWanted implements RunningWanted {
   }
 
   /** Changes the desired values of one device. Runs on the owner of the device's record. */
-  async #changeOwned(name: string, change: WishChange): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
+  async #changeOwned(
+    name: string,
+    change: DesiredChange,
+  ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
     const { context, owner, deps } = this.#parts;
     const before = owner.records.read(name);
     if (before.entry === undefined && change.values !== undefined) {
       throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
     }
-    const present = before.wish ?? noWish;
+    const current = before.wish ?? emptySpec;
     // The timestamp must not precede the last removal of the device, or a merge would drop the values.
-    const wish = changeWish(present, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
-    if (wish === present) return { wish, isChanged: false };
-    checkSize(wish.values);
-    const findGrowth = (): number => deps.wire.encode(wish).length - deps.wire.encode(present).length;
+    const spec = applyDesiredChange(current, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
+    if (spec === current) return { wish: spec, isChanged: false };
+    checkSize(spec.values);
+    const findGrowth = (): number => deps.wire.encode(spec).length - deps.wire.encode(current).length;
     throwRefusal(owner.records.findRefusal(name, 'asked', findGrowth));
-    await owner.records.write([{ name, before, after: { ...before, wish } }]);
-    return { wish, isChanged: true };
+    await owner.records.write([{ name, before, after: { ...before, wish: spec } }]);
+    return { wish: spec, isChanged: true };
   }
 
   async #check(): Promise<void> {
@@ -166,11 +169,11 @@ class NodeWanted implements RunningWanted {
     if (rows === undefined) return;
     // A partial table means that both of its replicas are lost, or are on the other side of a partition. Restore it
     // from this node's cache.
-    const lost = isPartial ? this.#wishes.listNewerThan(rows) : [];
-    for (let at = 0; at < lost.length; at += restoredAtOnce) {
-      await this.#table.call('table', 'restore', lost.slice(at, at + restoredAtOnce));
+    const lost = isPartial ? this.#cache.listNewerThan(rows) : [];
+    for (let at = 0; at < lost.length; at += restoreBatchSize) {
+      await this.#table.call('table', 'restore', lost.slice(at, at + restoreBatchSize));
     }
-    const tenants = this.#wishes.replace(new Map([...rows, ...lost]));
+    const tenants = this.#cache.replace(new Map([...rows, ...lost]));
     this.#digest = digest;
     const { records } = this.#parts.owner;
     // No record was reviewed before the first read, because each would have seemed to have no goal.

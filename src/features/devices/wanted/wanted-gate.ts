@@ -7,10 +7,10 @@ import { type DirectoryContext, reportRetry } from '../directory/directory-conte
  * Placement role that stores the desired values of products and labels. It does not exist in a cluster that has never
  * used desired state.
  */
-export const wishRole = 'wanted-state';
+export const desiredRole = 'wanted-state';
 
 /** Desired state on a node that has loaded it. */
-export interface RunningWanted {
+export interface RunningDesiredState {
   /** Resolves when the desired values have been read for the first time. Never rejects. */
   readonly known: Promise<void>;
   setDesired(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
@@ -24,19 +24,19 @@ export interface RunningWanted {
 }
 
 /** Maximum time after a start for which queries wait for the first read of the desired values. */
-const startMs = 5000;
+const firstReadTimeoutMs = 5000;
 
 /** Loads the desired-state code lazily, when this node or another one first uses it. */
-export class WantedGate {
+export class DesiredStateLoader {
   readonly #context: DirectoryContext;
-  readonly #load: () => Promise<() => RunningWanted>;
-  #opening: Promise<RunningWanted> | undefined;
-  #running: RunningWanted | undefined;
+  readonly #load: () => Promise<() => RunningDesiredState>;
+  #opening: Promise<RunningDesiredState> | undefined;
+  #running: RunningDesiredState | undefined;
   #starting: Promise<unknown> | undefined;
   #isKnown = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, load: () => Promise<() => RunningWanted>) {
+  constructor(context: DirectoryContext, load: () => Promise<() => RunningDesiredState>) {
     this.#context = context;
     this.#load = load;
   }
@@ -58,14 +58,16 @@ export class WantedGate {
     return this.#starting;
   }
 
-  open(): Promise<RunningWanted> {
+  open(): Promise<RunningDesiredState> {
     if (this.#opening !== undefined) return this.#opening;
     this.#opening = this.#start();
     const known = this.#opening
       .then((running) => running.known)
       .then(() => (this.#isKnown = true))
       .catch((error: unknown) => reportRetry(this.#context, error));
-    this.#starting = endsInTime(this.#context.clock, startMs, known).then(() => (this.#starting = undefined));
+    this.#starting = endsInTime(this.#context.clock, firstReadTimeoutMs, known).then(
+      () => (this.#starting = undefined),
+    );
     return this.#opening;
   }
 
@@ -78,7 +80,7 @@ export class WantedGate {
     this.#running?.stop();
   }
 
-  async #start(): Promise<RunningWanted> {
+  async #start(): Promise<RunningDesiredState> {
     const start = await this.#load();
     if (this.#isStopped) throw new ClusterError('unavailable', 'the node stops');
     this.#running = start();
@@ -87,6 +89,6 @@ export class WantedGate {
 }
 
 /** Creates the error for a query that needs the desired values before this node has read them. */
-export function wishesOutOfReach(): ClusterError {
+export function desiredUnavailableError(): ClusterError {
   return new ClusterError('unavailable', 'the desired values are out of reach at the moment');
 }

@@ -11,23 +11,23 @@ import { readName, unchanged } from '../../../host/operations/tenant-call.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { callInScope, inScope, type Scoped } from '../caller-scope.js';
-import { wishToLine } from '../commands/device-lines.js';
-import { findWithWanted } from '../legacy-routing.js';
+import { desiredValuesToLine } from '../commands/device-lines.js';
+import { findWithDesiredState } from '../legacy-routing.js';
 import { count, service } from '../operation-inputs.js';
 import { toClusterScope } from '../tenant-calls.js';
 
-type Wanting = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };
+type SetInput = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };
 /** Input of the list operation. `tenant` selects whose products and labels are listed. */
-type Asking = Scoped<{ readonly target?: string; readonly tenant?: string }>;
+type ListInput = Scoped<{ readonly target?: string; readonly tenant?: string }>;
 
-const want = { ...defineWire(service, 'want', call<Scoped<Wanting>, WantedValues>(idempotent)), findAble };
-const unwant = { ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()), findAble };
-const wanted = {
-  ...defineWire(service, 'wanted', call<Asking | undefined, readonly WantedValues[]>(idempotent)),
+const setWire = { ...defineWire(service, 'want', call<Scoped<SetInput>, WantedValues>(idempotent)), findAble };
+const removeWire = { ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()), findAble };
+const listWire = {
+  ...defineWire(service, 'wanted', call<ListInput | undefined, readonly WantedValues[]>(idempotent)),
   findAble,
 };
 
-const about = 'product/id, product/* or label=value';
+const targetHelp = 'product/id, product/* or label=value';
 const options = {
   tolerance: flag('--tolerance <NUMBER>', 'a reported number may differ by this much', number({ min: 0 })),
   confirm: flag(
@@ -38,19 +38,19 @@ const options = {
 };
 
 /** Management operations on desired state. */
-export const wantedOperations = [
+export const desiredOperations = [
   defineOperation({
     right: ['manage', 'devices'],
     summary: 'set the values that a device, a product or the devices with a label should have',
     input: fields({
-      target: required(about),
-      values: required('properties with their values; null removes one', unchecked<Wanting['values']>()),
+      target: required(targetHelp),
+      values: required('properties with their values; null removes one', unchecked<SetInput['values']>()),
       ...options,
     }),
-    wire: want,
-    send: inScope<Wanting>,
+    wire: setWire,
+    send: inScope<SetInput>,
     relay: callInScope,
-    tenants: { input: toClusterTarget, output: toOwnWish },
+    tenants: { input: toClusterTarget, output: toTenantValues },
     http: 'POST /api/devices/want',
     audit: ['target'],
     commands: ['device want'],
@@ -64,21 +64,21 @@ export const wantedOperations = [
     }),
     run: async (work, { target, values, waitMs, ...given }) => {
       const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.js');
-      const wish = await work.call(want, {
+      const desired = await work.call(setWire, {
         target,
         values: toValues(work.toValue(values)),
         ...withoutUndefined(given),
       });
-      work.print(wish, wishToLine(wish));
-      for (const property of wish.unlisted ?? []) work.terminal.note(unlistedToLine(property));
-      if (waitMs !== undefined) await awaitSync(work, wish.target, waitMs, (filter) => work.call(count, filter));
+      work.print(desired, desiredValuesToLine(desired));
+      for (const property of desired.unlisted ?? []) work.terminal.note(unlistedToLine(property));
+      if (waitMs !== undefined) await awaitSync(work, desired.target, waitMs, (filter) => work.call(count, filter));
     },
   }),
   defineOperation({
     right: ['manage', 'devices'],
     summary: 'remove all desired values of a device, a product or a label',
-    input: fields({ target: required(about) }),
-    wire: unwant,
+    input: fields({ target: required(targetHelp) }),
+    wire: removeWire,
     send: inScope<{ target: string }>,
     relay: callInScope,
     tenants: { input: toClusterTarget, output: unchanged },
@@ -97,16 +97,16 @@ export const wantedOperations = [
   defineOperation({
     right: ['view', 'devices'],
     summary: 'list the desired values of products and labels, or of one target',
-    input: fields({ target: optional(about) }),
-    wire: wanted,
+    input: fields({ target: optional(targetHelp) }),
+    wire: listWire,
     send: inScope<{ target?: string }>,
     relay: callInScope,
-    tenants: { input: toClusterAsking, output: (wishes) => wishes.map(toOwnWish) },
+    tenants: { input: toClusterListInput, output: (rows) => rows.map(toTenantValues) },
     http: 'GET /api/devices/wanted',
     cli: {
       usage: 'device wanted [target]',
       empty: 'there are no desired values here; set some with scalebus device want',
-      lines: wishToLine,
+      lines: desiredValuesToLine,
     },
   }),
 ];
@@ -115,19 +115,19 @@ function toClusterTarget<Input extends Scoped<{ readonly target: string }>>(inpu
   return { ...input, target: readName(tenant, input.target), scope: toClusterScope(input, tenant) };
 }
 
-function toClusterAsking(input: Asking | undefined, tenant: string): Asking {
+function toClusterListInput(input: ListInput | undefined, tenant: string): ListInput {
   const target = readField(input, 'target');
   const scope = toClusterScope(input ?? {}, tenant);
   return { tenant, scope, ...(target !== undefined && { target: readName(tenant, target) }) };
 }
 
-function toOwnWish(wish: WantedValues): WantedValues {
-  return { ...wish, target: toOwnName(wish.target) };
+function toTenantValues(desired: WantedValues): WantedValues {
+  return { ...desired, target: toOwnName(desired.target) };
 }
 
 async function findAble(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[] | undefined> {
-  return findWithWanted(await instances());
+  return findWithDesiredState(await instances());
 }

@@ -8,16 +8,16 @@ import type { DirectoryOwner } from '../directory/directory-owner.js';
 import type { Holders } from '../directory/holders.js';
 import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
 import { devicesPerTurn } from '../directory/directory-budget.js';
-import type { KnownWishes } from './known-wishes.js';
+import type { DesiredCache } from './known-wishes.js';
 import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
 import { DueNames } from './machine/due-names.js';
-import { type Reviewed, WantedWriter } from './wanted-writer.js';
+import { type Reviewed, DesiredWriter } from './wanted-writer.js';
 
 /**
  * Bounds on the memory that one node uses, however many devices are pending. `lateMs` is the delay before a slot is
  * scanned again for the devices that did not fit.
  */
-export const wantedLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
+export const reconcilerLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
 
 const walksMax = 16;
 const retryMs = 5000;
@@ -33,15 +33,15 @@ const noValues: ReadonlyMap<string, unknown> = new Map();
  * A device that needs a write waits in `#due`, and is in `#writing` during the attempt. Invariants:
  * - At most one attempt runs for each device, and at most one walk for each slot.
  * - A device that is in sync or offline has no timer and no entry.
- * - Memory is bounded by `wantedLimits`. The records are the source of truth, so a device that does not fit into `#due`
+ * - Memory is bounded by `reconcilerLimits`. The records are the source of truth, so a device that does not fit into `#due`
  *   is found again by a later walk.
  */
-export class WantedRecords implements RecordReviewer {
+export class DesiredReconciler implements RecordReviewer {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
-  readonly #wishes: KnownWishes;
-  readonly #writer: WantedWriter;
-  readonly #due = new DueNames(wantedLimits);
+  readonly #cache: DesiredCache;
+  readonly #writer: DesiredWriter;
+  readonly #due = new DueNames(reconcilerLimits);
   readonly #writing = new Set<string>();
   /**
    * Slots that wait for a walk, each with the number of the first change that it has not seen. With 0, the walk reviews
@@ -67,12 +67,12 @@ export class WantedRecords implements RecordReviewer {
   readonly #lateAlarm: Alarm;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, owner: DirectoryOwner, holders: Holders, wishes: KnownWishes) {
+  constructor(context: DirectoryContext, owner: DirectoryOwner, holders: Holders, cache: DesiredCache) {
     this.#context = context;
     this.#records = owner.records;
-    this.#wishes = wishes;
+    this.#cache = cache;
     this.#modelChanges = context.products.changes;
-    this.#writer = new WantedWriter(context, owner, holders, (name, record) => this.#review(name, record));
+    this.#writer = new DesiredWriter(context, owner, holders, (name, record) => this.#review(name, record));
     this.#alarm = new Alarm(context.clock, () => this.#proceed());
     this.#lateAlarm = new Alarm(context.clock, () => {
       for (const slot of this.#late) this.#walkSoon(slot);
@@ -87,7 +87,7 @@ export class WantedRecords implements RecordReviewer {
 
   revise(name: string, record: DeviceRecord): DeviceRecord {
     const { sync, write } = this.#review(name, record);
-    this.#plan(name, write);
+    this.#schedule(name, write);
     return sync === record.sync ? record : { ...record, sync };
   }
 
@@ -99,10 +99,10 @@ export class WantedRecords implements RecordReviewer {
     const isStored = sync === record.sync || !isKnown(record);
     if (goal === undefined || sync?.state === undefined) return { wanted: undefined, isStored };
     const tenant = findTenant(name);
-    const fault =
+    const error =
       tenant === undefined || goal.fault === undefined ? goal.fault : stripTenantPrefixes(tenant, goal.fault);
     const { version, state, refusal } = sync;
-    return { wanted: withoutUndefined({ version, values: goal.values, state, why: fault ?? refusal }), isStored };
+    return { wanted: withoutUndefined({ version, values: goal.values, state, why: error ?? refusal }), isStored };
   }
 
   isCurrent(slot: number): boolean {
@@ -148,11 +148,11 @@ export class WantedRecords implements RecordReviewer {
   }
 
   /**
-   * Computes the goal, sync state and next write of a device. With `isAsked`, a device without a record also gets the
+   * Computes the goal, sync state and next write of a device. With `isQuery`, a device without a record also gets the
    * values of its product, because its first request can arrive before the update about its connection.
    */
-  #review(name: string, record: DeviceRecord, isAsked = false): Reviewed {
-    const goal = isAsked || isKnown(record) ? this.#wishes.findGoal(name, record) : undefined;
+  #review(name: string, record: DeviceRecord, isQuery = false): Reviewed {
+    const goal = isQuery || isKnown(record) ? this.#cache.findGoal(name, record) : undefined;
     const { claim, sync } = record;
     if (goal === undefined && sync === undefined) return { goal, sync };
     const { clock } = this.#context;
@@ -165,7 +165,7 @@ export class WantedRecords implements RecordReviewer {
     return new Map(this.#records.wire.activityOf(record).values.map(([name, , value]) => [name, value]));
   }
 
-  #plan(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
+  #schedule(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
     // The running attempt schedules the next one when it ends.
     if (this.#writing.has(name)) return;
     if (write === undefined) return this.#due.delete(name);
@@ -173,11 +173,12 @@ export class WantedRecords implements RecordReviewer {
     if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
     const slot = this.#records.role.slotOf(name);
     if (write.dueMs <= nowMs) this.#walkSoon(slot);
-    else this.#walkLater(slot, wantedLimits.lateMs);
+    else this.#walkLater(slot, reconcilerLimits.lateMs);
   }
 
   #wake(delayMs: number): void {
-    if (this.#writing.size < wantedLimits.writesMax) this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
+    if (this.#writing.size < reconcilerLimits.writesMax)
+      this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
   }
 
   #walkSoon(slot: number): void {
@@ -193,7 +194,7 @@ export class WantedRecords implements RecordReviewer {
   #proceed(): void {
     if (this.#isStopped) return;
     const nowMs = this.#context.clock.wallMs();
-    while (this.#writing.size < wantedLimits.writesMax) {
+    while (this.#writing.size < reconcilerLimits.writesMax) {
       const name = this.#due.take(nowMs);
       if (name === undefined) break;
       void this.#write(name);
@@ -218,7 +219,7 @@ export class WantedRecords implements RecordReviewer {
       if (records.role.owns(name)) next = { dueMs: this.#context.clock.wallMs() + retryMs };
     }
     this.#writing.delete(name);
-    this.#plan(name, next);
+    this.#schedule(name, next);
     this.#wake(0);
   }
 

@@ -1,6 +1,6 @@
 import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
-import { canWait, failure } from '../directory/command-outcome.js';
+import { canBeQueued, failure } from '../directory/command-outcome.js';
 import { CommandSender } from '../directory/command-sender.js';
 import type { DeviceRecord } from '../directory/device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
@@ -8,19 +8,19 @@ import type { DirectoryOwner } from '../directory/directory-owner.js';
 import type { Holders } from '../directory/holders.js';
 import { beginNote } from '../directory/note-command.js';
 import type { Claim } from '../machine/presence.js';
-import { beginWrite, endWrite, type Goal, type Review, type WriteEnd } from './machine/device-sync.js';
+import { beginWrite, endWrite, type Goal, type Review, type WriteResult } from './machine/device-sync.js';
 import { optionsOf, type Values } from './machine/wish.js';
 
 /** A review together with the goal on which it is based. */
 export type Reviewed = Review & { readonly goal: Goal | undefined };
 
-const answerMs = 10_000;
+const replyTimeoutMs = 10_000;
 /** Costs in the directory's work budget: updating a record and sending a command each count as one typical device. */
 const recordCost = 1;
 const commandCost = 1;
 
 /** Writes the desired values to a device, one attempt at a time. Runs on the owner of the device's record. */
-export class WantedWriter {
+export class DesiredWriter {
   readonly #context: DirectoryContext;
   readonly #owner: DirectoryOwner;
   readonly #holders: Holders;
@@ -59,7 +59,7 @@ export class WantedWriter {
     const outcome = await this.#sendAll(name, claim, write.values);
     await throttle.awaitTurn(recordCost + records.weigh(name));
     const present = records.read(name);
-    const end = toEnd(
+    const end = toWriteResult(
       name,
       outcome,
       Object.keys(write.values).some((one) => optionsOf(goal ?? {}, one)?.confirm === 'delivery'),
@@ -114,9 +114,9 @@ export class WantedWriter {
       name: 'write',
       input,
       wait: 'replied',
-      timeoutMs: answerMs,
+      timeoutMs: replyTimeoutMs,
     });
-    if (!canWait(outcome) && !isInvalid(outcome)) note?.(outcome);
+    if (!canBeQueued(outcome) && !isInvalid(outcome)) note?.(outcome);
     return outcome;
   }
 }
@@ -125,10 +125,10 @@ function isInvalid(outcome: DeviceCommandOutcome): boolean {
   return outcome.status === 'failed' && outcome.reason === 'invalid';
 }
 
-function toEnd(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: boolean): WriteEnd {
+function toWriteResult(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: boolean): WriteResult {
   if (outcome.status !== 'failed') return { kind: 'taken', countsAsDelivery };
   if (outcome.reason !== 'refused' && outcome.reason !== 'invalid') {
-    return { kind: canWait(outcome) ? 'unsent' : 'unknown' };
+    return { kind: canBeQueued(outcome) ? 'unsent' : 'unknown' };
   }
   const tenant = findTenant(name);
   return {

@@ -9,7 +9,7 @@ import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';
 import { isSmall } from '../directory/activity.js';
 import { findName, nameToRef } from '../directory/device-name.js';
-import type { Values, Wish, WishChange } from './machine/wish.js';
+import type { Values, DesiredSpec, DesiredChange } from './machine/wish.js';
 
 /**
  * The device, product or label to which desired values apply. `name` has the same syntax as in the `devices`
@@ -45,7 +45,7 @@ export function checkOwnName({ kind, name }: Target): void {
 }
 
 /** Validates the values and options of a caller. Throws `invalid-value`, `invalid-options` or `too-large`. */
-export function toChange(values: unknown, options: WantOptions): WishChange & { readonly values: Values } {
+export function toChange(values: unknown, options: WantOptions): DesiredChange & { readonly values: Values } {
   checkOptionNames(options, optionNames, 'want');
   const { tolerance = 0, confirm = 'report' } = options;
   checkNumber('tolerance', tolerance, 0, 1e15);
@@ -55,15 +55,15 @@ export function toChange(values: unknown, options: WantOptions): WishChange & { 
   if (!hasFields(values) || Object.keys(values).length === 0) {
     throw new ClusterError('invalid-value', 'give the desired values as an object, such as {"limit":80}');
   }
-  const fault = findJsonError(values);
-  if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
+  const error = findJsonError(values);
+  if (error !== undefined) throw new ClusterError('invalid-value', `values.${error.path}: ${error.why}`);
   // Drop whatever JSON cannot represent, such as `undefined`, because no device could report it.
   const plain: unknown = JSON.parse(JSON.stringify(values));
   return { values: hasFields(plain) ? plain : {}, tolerance, confirm };
 }
 
 /** Throws `too-large`. The limits are within those of the latest values, with which the desired values are compared. */
-export function checkSize(values: Wish['values'], countMax: number = propertiesMax): void {
+export function checkSize(values: DesiredSpec['values'], countMax: number = propertiesMax): void {
   const names = Object.keys(values);
   if (names.length <= countMax && names.every(({ length }) => length <= 256) && isSmall('', values)) return;
   const text = `a target has at most ${propertiesMax} desired values, with 4 KiB together and names of 256 characters`;
@@ -76,12 +76,12 @@ export function checkSize(values: Wish['values'], countMax: number = propertiesM
  */
 export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
   const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
-  const all = kind === 'label' ? listBeside(name, products) : [];
+  const all = kind === 'label' ? listTenantProducts(name, products) : [];
   for (const [property, value] of Object.entries(values)) {
     if (value === null) continue;
-    const judges = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
+    const candidates = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
     let why: string | undefined;
-    for (const product of judges) {
+    for (const product of candidates) {
       const checked = product.checkCommand('write', { [property]: value });
       why = checked.isRefused ? (checked.why ?? property) : undefined;
       if (why === undefined) break;
@@ -95,13 +95,13 @@ export function checkByModels({ kind, name }: Target, values: Values, products: 
  * gets them.
  */
 export function listUnlisted({ kind, name }: Target, values: Values, products: Products): readonly string[] {
-  const all = kind === 'label' ? listBeside(name, products) : [];
+  const all = kind === 'label' ? listTenantProducts(name, products) : [];
   if (all.every(({ model }) => model.properties === undefined)) return [];
   return Object.keys(values).filter((one) => values[one] !== null && !all.some((product) => hasProperty(product, one)));
 }
 
 /** Lists the products of the tenant to which a label belongs. */
-function listBeside(label: string, products: Products): readonly Product[] {
+function listTenantProducts(label: string, products: Products): readonly Product[] {
   return products.all().filter(({ model }) => findTenant(model.name) === findTenant(label));
 }
 

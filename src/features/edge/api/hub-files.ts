@@ -12,7 +12,7 @@ export interface HubFile {
 }
 
 /** A request for the parts of a file, starting at index `from`. `ticket` is the signed part of its URL. */
-export interface WantedParts {
+export interface FilePartsRequest {
   readonly ticket: string;
   readonly from: number;
 }
@@ -20,7 +20,7 @@ export interface WantedParts {
 /** File access that a hub provides to an edge that has a signed URL. */
 export interface FilesForEdges {
   describe(ticket: string, edge: string): Promise<HubFile>;
-  read(wanted: WantedParts, edge: string): AsyncIterable<Uint8Array>;
+  read(request: FilePartsRequest, edge: string): AsyncIterable<Uint8Array>;
 }
 
 /** Extension point through which the file store serves edges. */
@@ -30,7 +30,7 @@ export const filesForEdges: ExtensionPoint<FilesForEdges> = { name: 'files for e
 export interface AdaptedRequest {
   readonly value: unknown;
   /** Converts the response before it is returned to the hub. */
-  readonly adaptResponse: (answer: unknown) => unknown;
+  readonly adaptResponse: (response: unknown) => unknown;
 }
 
 /** Adapts a request from the hub. Returns `undefined` if it needs no change. */
@@ -41,7 +41,7 @@ export interface HubAccess {
   /** Set by the edge. The methods fail with `unavailable` while there is no connection. */
   files?: {
     describe(ticket: string): Promise<HubFile>;
-    read(wanted: WantedParts, signal: AbortSignal): AsyncIterable<Uint8Array>;
+    read(request: FilePartsRequest, signal: AbortSignal): AsyncIterable<Uint8Array>;
   };
   /** Set by the file store. */
   adaptRequest?: AdaptRequest;

@@ -25,7 +25,7 @@ export function fileHandlers(
       const { name } = admit(context);
       return (await load()).describe(ticket, name);
     },
-    async *fileParts(wanted, context) {
+    async *fileParts(request, context) {
       const { name } = admit(context);
       const running = transfers.get(name) ?? 0;
       if (running >= transfersMax) {
@@ -33,7 +33,7 @@ export function fileHandlers(
       }
       transfers.set(name, running + 1);
       try {
-        yield* (await load()).read(wanted, name);
+        yield* (await load()).read(request, name);
       } finally {
         const left = (transfers.get(name) ?? 1) - 1;
         if (left === 0) transfers.delete(name);

@@ -8,13 +8,13 @@ const heldBytesMax = 32 * 1024 * 1024;
  * to 17 MiB, so its parts are decompressed one at a time.
  */
 export class EdgeCapacity {
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   #heldBytes = 0;
   #wake: () => void = () => undefined;
 
   /** Runs `open` when there is capacity. */
   enter<Result>(open: () => Promise<Result>): Promise<Result> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       while (this.#heldBytes > heldBytesMax) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;

@@ -16,7 +16,7 @@ const remedy =
   'Find out why the edge has so many logs, and remove its unused consumers. Then restart this node, if necessary with a larger heap.';
 
 /** The positions that one edge has registered. */
-interface Named {
+interface EdgeUsage {
   readonly keys: Set<string>;
   /** Streams whose stored followers are already counted in `keys` and `storedBytes`. */
   readonly streams: Set<string>;
@@ -33,7 +33,7 @@ interface Named {
 export class EdgePositions {
   readonly #parts: StoppageParts;
   readonly #bytesMax: number;
-  readonly #edges = new Map<string, Named>();
+  readonly #edges = new Map<string, EdgeUsage>();
   /** Cached consumer names by stream, so that all edges share one request. */
   readonly #consumers = new Map<string, Promise<readonly string[]>>();
 
@@ -45,15 +45,15 @@ export class EdgePositions {
   /** Counts a position in a stream of the hub, unless it is already counted. Throws `protocol` or `overloaded`. */
   admit(edge: string, kind: keyof typeof positionBytes, stream: string, name: unknown): void {
     if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a string`);
-    const named = this.#namedBy(edge);
+    const usage = this.#usageOf(edge);
     const key = [kind, stream, name].join(' ');
-    if (named.keys.has(key)) return;
-    const bytes = named.bytes + weigh(kind, key);
+    if (usage.keys.has(key)) return;
+    const bytes = usage.bytes + weigh(kind, key);
     // Stored followers do not count against logs, because an edge must be able to register its logs again after the hub
     // restarts.
-    if (bytes + (kind === 'follower' ? named.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, named);
-    named.keys.add(key);
-    named.bytes = bytes;
+    if (bytes + (kind === 'follower' ? usage.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, usage);
+    usage.keys.add(key);
+    usage.bytes = bytes;
   }
 
   /**
@@ -68,32 +68,32 @@ export class EdgePositions {
       this.#consumers.delete(stream);
       throw error;
     });
-    const named = this.#namedBy(edge);
-    if (named.streams.has(stream)) return;
-    named.streams.add(stream);
+    const usage = this.#usageOf(edge);
+    if (usage.streams.has(stream)) return;
+    usage.streams.add(stream);
     for (const consumer of consumers.filter((name) => name.startsWith(`${edge}.`))) {
       const key = ['follower', stream, consumer.slice(edge.length + 1)].join(' ');
-      named.keys.add(key);
-      named.storedBytes += weigh('follower', key);
+      usage.keys.add(key);
+      usage.storedBytes += weigh('follower', key);
     }
   }
 
-  #namedBy(edge: string): Named {
-    const named = this.#edges.get(edge) ?? {
+  #usageOf(edge: string): EdgeUsage {
+    const usage = this.#edges.get(edge) ?? {
       keys: new Set(),
       streams: new Set(),
       bytes: 0,
       storedBytes: 0,
       isReported: false,
     };
-    this.#edges.set(edge, named);
-    return named;
+    this.#edges.set(edge, usage);
+    return usage;
   }
 
-  #refuse(edge: string, named: Named): ClusterError {
-    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub cannot track more`;
-    if (!named.isReported) {
-      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: named.keys.size, remedy });
+  #refuse(edge: string, usage: EdgeUsage): ClusterError {
+    const message = `edge ${edge} has named ${usage.keys.size} logs and followers, and the hub cannot track more`;
+    if (!usage.isReported) {
+      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: usage.keys.size, remedy });
       this.#parts.concerns.raise({
         check: 'edge',
         kind: 'stopped',
@@ -102,7 +102,7 @@ export class EdgePositions {
         remedy,
       });
     }
-    named.isReported = true;
+    usage.isReported = true;
     return new ClusterError('overloaded', message, { ran: false });
   }
 }

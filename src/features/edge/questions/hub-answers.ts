@@ -1,31 +1,31 @@
 import { findTenant } from '../../../base/tenant-names.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { refToName } from '../../devices/api/device-names.js';
-import type { AddAnswers } from '../../devices/api/device-services.js';
+import type { OverrideServices } from '../../devices/api/device-services.js';
 import type { DeviceRef } from '../../devices/api/device.js';
-import { hubQuestionsContract } from '../edge-contract.js';
+import { hubRequestsContract } from '../edge-contract.js';
 
 /**
  * In an edge cluster, extends the responses to device requests with the hub's desired values and firmware orders. A
  * request fails while the hub is unreachable, because a device that got only some of its values would reset the others.
  */
-export function extend(host: FeatureHost<{ readonly edge: unknown }>): AddAnswers {
+export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideServices {
   const { rpc } = host.clusterParts;
   // The tenants of an edge are not those of its hub.
   const hasHub = ({ product }: DeviceRef): boolean =>
     findTenant(product) === undefined &&
-    (host.options.edge !== undefined || rpc.instances(hubQuestionsContract.name).length > 0);
+    (host.options.edge !== undefined || rpc.instances(hubRequestsContract.name).length > 0);
   return (own) => ({
     wanted: async (device) => {
-      const asking = hasHub(device) ? rpc.client(hubQuestionsContract).wanted({ device: refToName(device) }) : null;
-      const [ofHub, ofEdge = { version: 0, values: {} }] = await Promise.all([asking, own.wanted?.(device)]);
+      const hubRequest = hasHub(device) ? rpc.client(hubRequestsContract).wanted({ device: refToName(device) }) : null;
+      const [ofHub, ofEdge = { version: 0, values: {} }] = await Promise.all([hubRequest, own.wanted?.(device)]);
       if (ofHub === null) return ofEdge;
       return { version: Math.max(ofHub.version, ofEdge.version), values: { ...ofEdge.values, ...ofHub.values } };
     },
     firmware: async (device) => {
       const order = await own.firmware?.(device);
       if (order !== undefined || !hasHub(device)) return order;
-      return (await rpc.client(hubQuestionsContract).firmware({ device: refToName(device) })) ?? undefined;
+      return (await rpc.client(hubRequestsContract).firmware({ device: refToName(device) })) ?? undefined;
     },
   });
 }

@@ -14,17 +14,17 @@ const openMax = 512;
  * The methods by which an edge forwards the requests of its devices. The edge learns only what a command to that device
  * would reveal to it.
  */
-export function questionHandlers(
+export function deviceRequestHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,
 ): Pick<ServiceHandlers<EdgeMethods>, 'wanted' | 'firmware'> {
   const open = new Map<string, number>();
   let loading: Promise<Partial<DeviceServices>> | undefined;
-  const answer = async <Answer>(
+  const respond = async <Result>(
     edge: Principal,
     device: DeviceRef | undefined,
-    ask: (services: Partial<DeviceServices>, device: DeviceRef) => Promise<Answer> | undefined,
-  ): Promise<NonNullable<Answer> | null> => {
+    query: (services: Partial<DeviceServices>, device: DeviceRef) => Promise<Result> | undefined,
+  ): Promise<NonNullable<Result> | null> => {
     if (device === undefined) return null;
     const { name } = edge;
     const count = open.get(name) ?? 0;
@@ -34,7 +34,7 @@ export function questionHandlers(
     open.set(name, count + 1);
     try {
       loading ??= host.loadExtensions(deviceServices).then((parts) => Object.assign({}, ...parts));
-      return (await ask(await loading, device)) ?? null;
+      return (await query(await loading, device)) ?? null;
     } finally {
       const left = (open.get(name) ?? 1) - 1;
       if (left === 0) open.delete(name);
@@ -42,15 +42,15 @@ export function questionHandlers(
     }
   };
   return {
-    wanted: (question, context) => {
+    wanted: (request, context) => {
       const edge = admit(context);
-      const device = findCommandedDevice(edge, readField(question, 'device'), 'write');
-      return answer(edge, device, (services, one) => services.wanted?.(one));
+      const device = findCommandedDevice(edge, readField(request, 'device'), 'write');
+      return respond(edge, device, (services, one) => services.wanted?.(one));
     },
-    firmware: (question, context) => {
+    firmware: (request, context) => {
       const edge = admit(context);
-      const device = findCommandedDevice(edge, readField(question, 'device'), 'firmware');
-      return answer(edge, device, (services, one) => services.firmware?.(one));
+      const device = findCommandedDevice(edge, readField(request, 'device'), 'firmware');
+      return respond(edge, device, (services, one) => services.firmware?.(one));
     },
   };
 }

@@ -5,19 +5,22 @@ import { nameToRef } from '../../devices/api/device-names.js';
 import type { FirmwareOrder } from '../../devices/api/device-services.js';
 import { commandTopic } from '../../devices/api/device-topic.js';
 import { hubAccessOf } from '../api/hub-files.js';
-import type { hubQuestionsContract } from '../edge-contract.js';
+import type { hubRequestsContract } from '../edge-contract.js';
 import type { HubPort } from '../hub-port.js';
 
 /** Timeout of a request to the hub. It is shorter than the gateway's timeout for a device request. */
 const timeoutMs = 5000;
 
 /** Runs on an edge node with a link to the hub, and relays the device requests of all nodes of the edge. */
-export function relayQuestions(host: FeatureHost, port: HubPort): ServiceHandlers<typeof hubQuestionsContract.methods> {
+export function relayDeviceRequests(
+  host: FeatureHost,
+  port: HubPort,
+): ServiceHandlers<typeof hubRequestsContract.methods> {
   return {
-    wanted: async (question) => port.client.wanted(question, { timeoutMs }).catch(skipEarlierRelease),
-    firmware: async (question) => {
-      const order = await port.client.firmware(question, { timeoutMs }).catch(skipEarlierRelease);
-      return order && adaptOrder(host, question.device, order);
+    wanted: async (request) => port.client.wanted(request, { timeoutMs }).catch(skipEarlierRelease),
+    firmware: async (request) => {
+      const order = await port.client.firmware(request, { timeoutMs }).catch(skipEarlierRelease);
+      return order && adaptOrder(host, request.device, order);
     },
   };
 }

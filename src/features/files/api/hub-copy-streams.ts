@@ -1,4 +1,4 @@
-import { streamMark } from '../file-names.js';
+import { fileStreamPrefix } from '../file-names.js';
 
 /** Name prefix of the streams in which an edge caches files of its hub. Losing one only costs another transfer. */
-export const hubCopyStreamStart: string = `${streamMark}-of-hub.`;
+export const hubCacheStreamPrefix: string = `${fileStreamPrefix}-of-hub.`;

@@ -16,8 +16,8 @@ export async function createCaller(work: GuestCommandRuntime): Promise<FilesCall
   const progress = createProgress(work.terminal);
   return {
     call: (wire, input, { timeoutMs, signal: ending }) => {
-      const answer = work.call(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
-      return ending === undefined ? answer : unlessAborted(answer, ending);
+      const response = work.call(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
+      return ending === undefined ? response : unlessAborted(response, ending);
     },
     clock,
     signal,
@@ -29,16 +29,16 @@ export async function createCaller(work: GuestCommandRuntime): Promise<FilesCall
 /** Returns a function that periodically prints how many bytes are done. */
 export function showBytes(work: GuestCommandRuntime, verb: string, size: number | undefined): (bytes: number) => void {
   const progress = createProgress(work.terminal);
-  return (bytes) => progress(() => `${verb} ${shareToText(bytes, size)}`);
+  return (bytes) => progress(() => `${verb} ${formatProgress(bytes, size)}`);
 }
 
 /** Formats progress, such as `1.5 of 2.0 MiB (75 %)`, in a unit that fits the size. */
-export function shareToText(bytes: number, size: number | undefined): string {
+export function formatProgress(bytes: number, size: number | undefined): string {
   const power = [2, 1].find((exponent) => (size || bytes) >= 1024 ** exponent) ?? 0;
-  const toText = (count: number): string => (count / 1024 ** power).toFixed(power === 0 ? 0 : 1);
+  const format = (count: number): string => (count / 1024 ** power).toFixed(power === 0 ? 0 : 1);
   const unit = ['bytes', 'KiB', 'MiB'][power];
-  if (!size) return `${toText(bytes)} ${unit}`;
-  return `${toText(bytes)} of ${toText(size)} ${unit} (${Math.floor((100 * bytes) / size)} %)`;
+  if (!size) return `${format(bytes)} ${unit}`;
+  return `${format(bytes)} of ${format(size)} ${unit} (${Math.floor((100 * bytes) / size)} %)`;
 }
 
 /** Hashes a local file. */

@@ -7,7 +7,7 @@ import { optionError } from '../../../base/option-checks.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { download } from '../download.js';
 import { toBaseName } from '../file-names.js';
-import { persistBriefly } from '../files-caller.js';
+import { callWithDeadline } from '../files-caller.js';
 import { wires } from '../wires.js';
 import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
 
@@ -20,7 +20,7 @@ interface GetInput {
 /** Runs `scalebus file get`. The download gets its final name only when it is complete and its checksum matches. */
 export async function getFile(work: GuestCommandRuntime, { name, path: given = '.', resume }: GetInput): Promise<void> {
   const caller = await createCaller(work);
-  const file = await persistBriefly(caller, wires.info, { name });
+  const file = await callWithDeadline(caller, wires.info, { name });
   const { size, sha256 } = file;
   const path = await findTarget(given, name).catch((error: unknown) => {
     throw toLocalError(error, `cannot write ${given}`);

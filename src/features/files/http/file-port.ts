@@ -15,7 +15,7 @@ import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../i
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
 import type { FilesHostOptions } from '../options.js';
 import type { SignedContents } from '../signed-contents.js';
-import { FileAnswers } from './file-answers.js';
+import { DownloadHandler } from './file-answers.js';
 
 type PortOptions = NonNullable<FilesHostOptions['files']>;
 
@@ -30,7 +30,7 @@ export interface FilePort {
  * Limits for unauthenticated connections. A connection counts as one whenever no request with a valid token is being
  * served on it.
  */
-const strangerLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 30_000 } as const;
+const unauthenticatedLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 30_000 } as const;
 
 interface Client {
   readonly remote: string;
@@ -47,11 +47,11 @@ export async function openFilePort(
 ): Promise<FilePort | undefined> {
   if (listen === undefined) return undefined;
   const local = must(findAddress(listen), 'a checked address');
-  const front = new FileFront(host, contents);
+  const fileServer = new FileServer(host, contents);
   const watched = new WatchedFiles(host.parts);
   try {
     const connections = tls === undefined ? host.parts.deviceConnections : await secure(host, tls, watched);
-    const server = await connections.listen(local, (connection) => front.add(connection));
+    const server = await connections.listen(local, (connection) => fileServer.add(connection));
     const isEveryAddress = local.host === '0.0.0.0' || local.host === '::';
     const name = isEveryAddress ? (findAddress(host.clusterParts.address)?.host ?? local.host) : local.host;
     return {
@@ -59,7 +59,7 @@ export async function openFilePort(
       close: async () => {
         watched.stop();
         await server.close();
-        front.stop();
+        fileServer.stop();
       },
     };
   } catch (error) {
@@ -79,25 +79,25 @@ async function secure(
     return layer;
   });
   const { clock, logger, metrics, unread } = parts;
-  const { port, connectionsMax: handshakesMax, timeoutMs: handshakeMs } = strangerLimits;
+  const { port, connectionsMax: handshakesMax, timeoutMs: handshakeMs } = unauthenticatedLimits;
   const layer: TlsLayer['layer'] = (arrival, exit) => current().layer(arrival, exit);
   return new LayeredListener({ clock, logger, metrics, unread, layers: [layer], port, handshakesMax, handshakeMs });
 }
 
 /** Parses the HTTP requests of the port's connections. It enforces its own timeouts, on the node's clock. */
-class FileFront {
+class FileServer {
   readonly #server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 4096 });
   readonly #clients = new Map<Duplex, Client>();
-  readonly #strangers: UnauthenticatedLimit;
-  readonly #answers: FileAnswers;
+  readonly #unauthenticated: UnauthenticatedLimit;
+  readonly #handler: DownloadHandler;
 
   constructor({ parts }: FeatureHost, contents: SignedContents) {
-    this.#strangers = new UnauthenticatedLimit(parts, strangerLimits);
-    this.#answers = new FileAnswers(parts, contents);
+    this.#unauthenticated = new UnauthenticatedLimit(parts, unauthenticatedLimits);
+    this.#handler = new DownloadHandler(parts, contents);
     throttleRequests(this.#server, parts.clock, 1);
     this.#server.on('request', (request, response) => {
       const client = this.#clients.get(request.socket);
-      if (client !== undefined) client.answering = client.answering.then(() => this.#answer(client, request, response));
+      if (client !== undefined) client.answering = client.answering.then(() => this.#serve(client, request, response));
     });
   }
 
@@ -111,25 +111,25 @@ class FileFront {
     });
     this.#server.emit('connection', stream);
     stream.on('data', (bytes: Uint8Array) => client.stranger?.addReceivedBytes(bytes.length));
-    this.#distrust(client, stream);
+    this.#markUnauthenticated(client, stream);
   }
 
   stop(): void {
     for (const stream of this.#clients.keys()) stream.destroy();
   }
 
-  #distrust(client: Client, stream: Duplex): void {
+  #markUnauthenticated(client: Client, stream: Duplex): void {
     if (stream.destroyed) return;
-    client.stranger ??= this.#strangers.enter({ remote: client.remote, drop: () => stream.destroy() });
+    client.stranger ??= this.#unauthenticated.enter({ remote: client.remote, drop: () => stream.destroy() });
     if (client.stranger === undefined) stream.destroy();
   }
 
-  async #answer(client: Client, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #serve(client: Client, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!request.socket.writable) return;
-    await this.#answers.handle(request, response, remoteToSource(client.remote), () => {
+    await this.#handler.handle(request, response, remoteToSource(client.remote), () => {
       client.stranger?.leave();
       client.stranger = undefined;
     });
-    this.#distrust(client, request.socket);
+    this.#markUnauthenticated(client, request.socket);
   }
 }

@@ -18,8 +18,8 @@ export type RangeChoice =
 export function chooseRange(method: string, headers: RangeHeaders, size: number, etag: string): RangeChoice {
   if (!listsTag(headers['if-match'] ?? '*', [etag])) return { status: 412 };
   if (listsTag(headers['if-none-match'] ?? '', [etag, `W/${etag}`])) return { status: 304 };
-  const isAsked = method === 'GET' && (headers['if-range'] ?? etag) === etag;
-  return (isAsked ? findRange(headers.range ?? '', size) : undefined) ?? { status: 200, start: 0, end: size };
+  const usesRange = method === 'GET' && (headers['if-range'] ?? etag) === etag;
+  return (usesRange ? findRange(headers.range ?? '', size) : undefined) ?? { status: 200, start: 0, end: size };
 }
 
 function findRange(header: string, size: number): RangeChoice | undefined {

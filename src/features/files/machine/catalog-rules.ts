@@ -22,29 +22,33 @@ export interface Quotas {
 }
 
 /**
- * Returns an error if `wanted` would exceed a quota. It replaces the occupant with the same content id, if there is
+ * Returns an error if `candidate` would exceed a quota. It replaces the occupant with the same content id, if there is
  * one.
  */
-export function findQuotaFault(all: readonly Occupant[], wanted: Occupant, quotas: Quotas): ClusterError | undefined {
-  const others = all.filter(({ content }) => content !== wanted.content);
-  const tenant = findTenant(wanted.name);
+export function findQuotaError(
+  all: readonly Occupant[],
+  candidate: Occupant,
+  quotas: Quotas,
+): ClusterError | undefined {
+  const others = all.filter(({ content }) => content !== candidate.content);
+  const tenant = findTenant(candidate.name);
   const own = others.filter(({ name }) => findTenant(name) === tenant);
   return (
-    (quotas.tenant && findExcess(own, wanted, quotas.tenant, 'this tenant')) ??
-    findExcess(others, wanted, quotas.cluster, 'the cluster')
+    (quotas.tenant && findExcess(own, candidate, quotas.tenant, 'this tenant')) ??
+    findExcess(others, candidate, quotas.cluster, 'the cluster')
   );
 }
 
 function findExcess(
   others: readonly Occupant[],
-  wanted: Occupant,
+  candidate: Occupant,
   { bytesMax, countMax }: Quota,
   owner: string,
 ): ClusterError | undefined {
-  const bytes = others.reduce((sum, { size }) => sum + size, wanted.size);
+  const bytes = others.reduce((sum, { size }) => sum + size, candidate.size);
   if (bytes <= bytesMax && others.length < countMax) return undefined;
   const limit = bytes > bytesMax ? `${bytesMax} bytes of files` : `${countMax} files`;
-  const text = `file ${wanted.name} does not fit, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
+  const text = `file ${candidate.name} does not fit, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
   return new ClusterError('too-large', text, { details: { reason: 'quota' } });
 }
 

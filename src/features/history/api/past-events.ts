@@ -5,4 +5,4 @@
 export { HistoryIntake } from '../intake/history-intake.js';
 export { nestReadings } from '../query/nest-readings.js';
 export { readRange } from '../query/questions.js';
-export { historyService, questionMs, wires as historyWires } from '../wires.js';
+export { historyService, queryTimeoutMs, wires as historyWires } from '../wires.js';

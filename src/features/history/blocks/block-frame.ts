@@ -35,7 +35,7 @@ export function endBlock(writer: ByteWriter): Uint8Array {
 export function openBlock(block: Uint8Array, kind: BlockKind): ByteReader {
   const end = block.length - checksumBytes;
   if (end < 2 || new ByteReader(block, end).u32() !== hashBytes(block.subarray(0, end))) {
-    refuseBlock('its checksum is wrong');
+    throwCorruptBlock('its checksum is wrong');
   }
   const [version = 0] = block;
   if (version < 1 || version > versionMax[kind]) {
@@ -44,7 +44,7 @@ export function openBlock(block: Uint8Array, kind: BlockKind): ByteReader {
       `a block of the history has version ${version}, and this release reads up to version ${versionMax[kind]}. Upgrade this node`,
     );
   }
-  if (block[1] !== blockKinds[kind]) refuseBlock(`it does not hold ${kind}`);
+  if (block[1] !== blockKinds[kind]) throwCorruptBlock(`it does not hold ${kind}`);
   return new ByteReader(block, 2, end);
 }
 
@@ -53,13 +53,13 @@ export function takePart(reader: ByteReader, block: Uint8Array): ByteReader {
   const length = reader.varint();
   const start = reader.offset;
   reader.skip(length);
-  if (!reader.ok) refuseBlock('a part is cut off');
+  if (!reader.ok) throwCorruptBlock('a part is cut off');
   return new ByteReader(block, start, reader.offset);
 }
 
 /** Throws `damaged` unless all bytes were read and were well-formed. */
 export function checkEnd(reader: ByteReader): void {
-  if (!reader.ok || reader.remaining > 0) refuseBlock('a list is malformed');
+  if (!reader.ok || reader.remaining > 0) throwCorruptBlock('a list is malformed');
 }
 
 /** Throws `damaged` unless each time is finite and later than the one before. */
@@ -67,12 +67,12 @@ export function checkRising(timesMs: readonly number[]): void {
   let beforeMs = -Infinity;
   for (let at = 0; at < timesMs.length; at += 1) {
     const timeMs = timesMs[at] ?? Number.NaN;
-    if (!(timeMs > beforeMs && timeMs < Infinity)) refuseBlock('its times do not rise');
+    if (!(timeMs > beforeMs && timeMs < Infinity)) throwCorruptBlock('its times do not rise');
     beforeMs = timeMs;
   }
 }
 
 /** Throws the error for a corrupt block (code `damaged`). */
-export function refuseBlock(why: string): never {
-  throw new ClusterError('damaged', `a block of the history is damaged: ${why}`);
+export function throwCorruptBlock(reason: string): never {
+  throw new ClusterError('damaged', `a block of the history is damaged: ${reason}`);
 }

@@ -76,11 +76,11 @@ export class ColumnsBuilder {
 function closeColumn({ property, timesMs, values, isRising }: OpenColumn): Column {
   if (isRising) return { property, timesMs: timesMs.slice(), values: values.slice() };
   // The sort is stable, so the last of equal times is the one that was added last.
-  const places = timesMs
+  const indexes = timesMs
     .map((_, at) => at)
     .toSorted((left, right) => (timesMs[left] ?? 0) - (timesMs[right] ?? 0))
     .filter((at, index, sorted) => timesMs[at] !== timesMs[sorted[index + 1] ?? -1]);
-  return { property, timesMs: places.map((at) => timesMs[at] ?? 0), values: places.map((at) => values[at] ?? 0) };
+  return { property, timesMs: indexes.map((at) => timesMs[at] ?? 0), values: indexes.map((at) => values[at] ?? 0) };
 }
 
 /** Comparator for the order of columns in a list. */

@@ -5,7 +5,7 @@ import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.
 import { byProperty, type Column, isSelected } from './columns.js';
 import { columnsPerSlice, decodeHourLists, hoursToSummary } from './hour-block.js';
 
-type Question = Omit<StoreQuery, 'devices'>;
+type DeviceQuery = Omit<StoreQuery, 'devices'>;
 
 interface OpenSummaries extends DeviceSummaries {
   readonly periods: number[];
@@ -16,7 +16,7 @@ interface OpenSummaries extends DeviceSummaries {
  * Whether hourly summaries give the exact result for the whole hours from `fromMs` to `toMs`. They do unless a period
  * boundary or an end of the query's range falls inside one of those hours.
  */
-export function hoursSuffice(query: Question, fromMs: number, toMs: number): boolean {
+export function hoursSuffice(query: DeviceQuery, fromMs: number, toMs: number): boolean {
   const cuts = (timeMs: number): boolean => timeMs > fromMs && timeMs < toMs && timeMs % hourMs !== 0;
   if (cuts(query.fromMs) || cuts(query.toMs)) return false;
   const { startsMs } = query;
@@ -32,14 +32,14 @@ export function hoursSuffice(query: Question, fromMs: number, toMs: number): boo
  */
 export class DeviceSummarizer {
   readonly device: string;
-  readonly #query: Question;
+  readonly #query: DeviceQuery;
   readonly #fromMs: number;
   readonly #columns = new Map<string, OpenSummaries>();
   /** For `increase`: the last numeric reading of each property in the summaries that `take` has returned. */
   readonly #meters = new Map<string, number | bigint>();
   #summaries = 0;
 
-  constructor(device: string, query: Question) {
+  constructor(device: string, query: DeviceQuery) {
     this.device = device;
     this.#query = query;
     this.#fromMs = Math.max(query.fromMs, query.startsMs[0] ?? Infinity);

@@ -1,9 +1,9 @@
 import { errorText } from '../../../base/errors.js';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import type { HistoryEntry, HistoryEntryKind } from '../api/history-data.js';
-import { beginBlock, checkEnd, endBlock, openBlock, refuseBlock } from './block-frame.js';
+import { beginBlock, checkEnd, endBlock, openBlock, throwCorruptBlock } from './block-frame.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readTexts, writeTexts } from './text-list.js';
+import { readStrings, writeStrings } from './text-list.js';
 
 /** A kind is stored as its index in this list, so the order must not change. */
 const kinds: readonly HistoryEntryKind[] = ['event', 'command', 'connection', 'alarm'];
@@ -25,11 +25,11 @@ export function encodeEntries(entries: readonly HistoryEntry[]): Uint8Array {
     writer,
     entries.map(({ kind }) => kinds.indexOf(kind)),
   );
-  writeTexts(
+  writeStrings(
     writer,
     entries.map(({ device }) => device),
   );
-  writeTexts(
+  writeStrings(
     writer,
     entries.map(({ name }) => name),
   );
@@ -43,12 +43,12 @@ export function decodeEntries(block: Uint8Array): HistoryEntry[] {
   const count = reader.varint();
   const timesMs = readNumbers(reader, count);
   const kindOfEach = readNumbers(reader, count);
-  const devices = readTexts(reader, count);
-  const names = readTexts(reader, count);
+  const devices = readStrings(reader, count);
+  const names = readStrings(reader, count);
   const entries = timesMs.map((timeMs, at) => ({
     device: devices[at] ?? '',
     timeMs,
-    kind: kinds[kindOfEach[at] ?? -1] ?? refuseBlock('an entry has an unknown kind'),
+    kind: kinds[kindOfEach[at] ?? -1] ?? throwCorruptBlock('an entry has an unknown kind'),
     name: names[at] ?? '',
     value: decodeValue(reader.block(reader.remaining)),
   }));
@@ -69,6 +69,6 @@ function decodeValue(bytes: Uint8Array): unknown {
   try {
     return codec.decode(bytes);
   } catch (error) {
-    return refuseBlock(errorText(error));
+    return throwCorruptBlock(errorText(error));
   }
 }

@@ -22,10 +22,10 @@ import {
   summarizeRange,
   valueToNumber,
 } from '../machine/summary.js';
-import { beginBlock, checkEnd, checkRising, endBlock, openBlock, refuseBlock, takePart } from './block-frame.js';
+import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
 import { type Column, isSelected } from './columns.js';
 import { findScale, readNumbers, writeNumbers } from './number-list.js';
-import { readText, writeText } from './text-list.js';
+import { readString, writeString } from './text-list.js';
 import { readValues, writeValues } from './value-list.js';
 
 /** The summaries of one property of one device: one for each UTC hour that has readings, oldest first. */
@@ -57,14 +57,14 @@ type Field = readonly HistoryValue[] | undefined;
 export const columnsPerSlice = 256;
 
 /**
- * Block version of the short form: an hour with at most `endsMax` readings stores only those readings, and its other
+ * Block version of the short form: an hour with at most `shortHourReadingsMax` readings stores only those readings, and its other
  * fields are derived from them.
  */
 const shortVersion = 2;
 /** The most readings that an hour can have for its first and last reading to describe it fully. */
-const endsMax = 2;
+const shortHourReadingsMax = 2;
 /**
- * Block version of a short form in which no hour has more than `endsMax` readings, and which therefore contains every
+ * Block version of a short form in which no hour has more than `shortHourReadingsMax` readings, and which therefore contains every
  * reading.
  */
 const completeVersion = 3;
@@ -82,14 +82,14 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
 }
 
 /**
- * Re-encodes a block in the short form if most of its hours have at most `endsMax` readings. Release 98126cf8 cannot
+ * Re-encodes a block in the short form if most of its hours have at most `shortHourReadingsMax` readings. Release 98126cf8 cannot
  * read that form.
  */
 export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
   const isFull = countSteps(columnsPerSlice);
   let balance = 0;
   for (const { times } of decodeHourLists(block, undefined, [])) {
-    for (const count of times.counts) balance += count <= endsMax ? 1 : -1;
+    for (const count of times.counts) balance += count <= shortHourReadingsMax ? 1 : -1;
     if (isFull()) yield;
   }
   if (balance <= 0) return block;
@@ -115,7 +115,7 @@ export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | un
 }
 
 function hasLongHour({ timesMs }: Column): boolean {
-  return timesMs.some((timeMs, at) => (timesMs[at + endsMax] ?? Infinity) < endOfHour(timeMs));
+  return timesMs.some((timeMs, at) => (timesMs[at + shortHourReadingsMax] ?? Infinity) < endOfHour(timeMs));
 }
 
 /** Whether a block was written by `encodeCompleteHours`. */
@@ -166,7 +166,7 @@ export function* decodeHourLists(
   let timesPart: ByteReader | undefined;
   let times: HourTimes | undefined;
   while (reader.remaining > 0) {
-    const property = readText(reader);
+    const property = readString(reader);
     const ownTimes = takePart(reader, block);
     const fields = takePart(reader, block);
     if (ownTimes.remaining > 0) {
@@ -174,7 +174,7 @@ export function* decodeHourLists(
       times = undefined;
     }
     if (!isSelected(property, paths)) continue;
-    times ??= readTimes(timesPart ?? refuseBlock('a column has no times'));
+    times ??= readTimes(timesPart ?? throwCorruptBlock('a column has no times'));
     yield readLists(fields, block, { property, times }, aggregates);
   }
   checkEnd(reader);
@@ -182,12 +182,12 @@ export function* decodeHourLists(
 
 /**
  * Merges blocks that summarize disjoint readings of one device. If the readings of two blocks interleave within an
- * hour, the increase of that hour is an estimate. All other fields are exact. Only summaries for which `stays` returns
+ * hour, the increase of that hour is an estimate. All other fields are exact. Only summaries for which `shouldKeep` returns
  * true are included.
  */
 export function* mergeHours(
   blocks: readonly Uint8Array[],
-  stays: (property: string, summary: Summary) => boolean = () => true,
+  shouldKeep: (property: string, summary: Summary) => boolean = () => true,
 ): Sliced<Uint8Array> {
   const sources = blocks.toReversed().map((block) => decodeHours(block));
   const heads = sources.map((source) => source.next().value);
@@ -198,7 +198,7 @@ export function* mergeHours(
     const parts: Summary[] = [];
     for (const [at, head] of heads.entries()) {
       if (head?.property !== property) continue;
-      parts.push(...head.summaries.filter((summary) => stays(head.property, summary)));
+      parts.push(...head.summaries.filter((summary) => shouldKeep(head.property, summary)));
       heads[at] = sources[at]?.next().value;
       if (isFull()) yield;
     }
@@ -282,7 +282,7 @@ function writeColumn(
   before: readonly Summary[],
   isShort = false,
 ): readonly Summary[] {
-  writeText(writer, property);
+  writeString(writer, property);
   if (haveSameTimes(summaries, before)) writer.varint(0);
   else writeTimes(writer, summaries);
   const start = writer.beginBlock();
@@ -332,7 +332,7 @@ function writeTimes(writer: ByteWriter, summaries: readonly Summary[]): void {
  * both strings and numbers. Otherwise they follow from the first and last reading.
  */
 function listFields(summaries: readonly Summary[], isShort: boolean): HistoryValue[][] {
-  const long = isShort ? summaries.filter(({ count }) => count > endsMax) : summaries;
+  const long = isShort ? summaries.filter(({ count }) => count > shortHourReadingsMax) : summaries;
   return [
     long.map(({ min }) => min),
     long.map(({ max }) => max),
@@ -361,11 +361,11 @@ function readTimes(part: ByteReader): HourTimes {
   const firstsMs = readNumbers(part, hours);
   const lastsMs = readNumbers(part, hours);
   const counts = readNumbers(part, hours);
-  const texts = readNumbers(part, hours);
+  const stringCounts = readNumbers(part, hours);
   checkEnd(part);
   checkRising(firstsMs);
   checkRising(lastsMs);
-  return { firstsMs, lastsMs, counts, texts };
+  return { firstsMs, lastsMs, counts, texts: stringCounts };
 }
 
 function readLists(
@@ -386,8 +386,9 @@ function readLists(
     return values;
   };
   const hours = counts.length;
-  const countAbove = (least: number): number => (isShort ? counts.filter((count) => count > least).length : hours);
-  const long = countAbove(endsMax);
+  const countAbove = (threshold: number): number =>
+    isShort ? counts.filter((count) => count > threshold).length : hours;
+  const long = countAbove(shortHourReadingsMax);
   const derives = isShort && needs('min', 'max', 'sum', 'mean', 'first', 'last', 'increase');
   const stored = {
     mins: readField(long, needs('min')),
@@ -428,8 +429,8 @@ function readLists(
 function listMixed({ counts, texts }: HourTimes): readonly number[] {
   const mixed: number[] = [];
   for (let at = 0; at < counts.length; at += 1) {
-    const textCount = texts[at] ?? 0;
-    if (textCount > 0 && textCount < (counts[at] ?? 0)) mixed.push(at);
+    const stringCount = texts[at] ?? 0;
+    if (stringCount > 0 && stringCount < (counts[at] ?? 0)) mixed.push(at);
   }
   return mixed;
 }
@@ -445,7 +446,7 @@ function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFi
     const first = valueAt(stored.firsts, at);
     const last = count > 1 ? valueAt(stored.lasts, lastAt++) : first;
     lasts.push(last);
-    if (count > endsMax) return undefined;
+    if (count > shortHourReadingsMax) return undefined;
     const summary = startSummary(0, first);
     if (count > 1) addToSummary(summary, 0, last);
     if (needsSums) roundSums(summary, findScale([first, last]));

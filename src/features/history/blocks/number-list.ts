@@ -39,31 +39,31 @@ export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): vo
     writeFloats(writer, numbers);
     return;
   }
-  const places = scaleNumbers(list, count, scale, isSingle);
-  writer.u8(decimals + (isSingle ? singleFlag : 0) + (places.length === 0 ? 0 : exceptionsFlag));
+  const exceptionIndexes = scaleNumbers(list, count, scale, isSingle);
+  writer.u8(decimals + (isSingle ? singleFlag : 0) + (exceptionIndexes.length === 0 ? 0 : exceptionsFlag));
   writeIntegers(writer, list, count);
-  if (places.length === 0) return;
-  writer.varint(places.length);
+  if (exceptionIndexes.length === 0) return;
+  writer.varint(exceptionIndexes.length);
   writeFloats(
     writer,
-    places.map((at) => numbers[at] ?? 0),
+    exceptionIndexes.map((at) => numbers[at] ?? 0),
   );
-  list.set(places);
-  writeIntegers(writer, list, places.length);
+  list.set(exceptionIndexes);
+  writeIntegers(writer, list, exceptionIndexes.length);
 }
 
 /** Scales the numbers to integers in place, and returns the indexes of the exceptions. */
 function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle: boolean): readonly number[] {
-  const places: number[] = [];
+  const exceptionIndexes: number[] = [];
   let integer = 0;
   for (let at = 0; at < count; at += 1) {
     const number = list[at] ?? 0;
     // An exception repeats the integer before it, which takes the fewest bits.
     if (fits(number, scale, isSingle)) integer = Math.round(number * scale);
-    else places.push(at);
+    else exceptionIndexes.push(at);
     list[at] = integer;
   }
-  return places;
+  return exceptionIndexes;
 }
 
 /** Reads `count` numbers. Malformed input marks the reader as failed. */
@@ -104,11 +104,11 @@ function fits(number: number, scale: number, isSingle: boolean): boolean {
 }
 
 /**
- * Returns the fewest decimals, starting at `least`, that represent `number` exactly, or `scales.length` if it needs too
+ * Returns the fewest decimals, starting at `decimalsMin`, that represent `number` exactly, or `scales.length` if it needs too
  * many.
  */
-function countDecimals(number: number, least: number, isSingle: boolean): number {
-  let decimals = least;
+function countDecimals(number: number, decimalsMin: number, isSingle: boolean): number {
+  let decimals = decimalsMin;
   while (decimals < scales.length && !fits(number, scales[decimals] ?? 1, isSingle)) decimals += 1;
   return decimals;
 }

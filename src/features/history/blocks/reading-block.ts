@@ -1,9 +1,9 @@
 import type { ByteReader } from '../../../base/bytes.js';
 import { countBefore } from '../machine/periods.js';
-import { beginBlock, checkEnd, checkRising, endBlock, openBlock, refuseBlock, takePart } from './block-frame.js';
+import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
 import { type Column, isSelected, listTimes, mergeColumns } from './columns.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readText, writeText } from './text-list.js';
+import { readString, writeString } from './text-list.js';
 import { readValues, writeValues } from './value-list.js';
 
 /** Encodes the readings of one device. The columns share one list of times. */
@@ -13,7 +13,7 @@ export function encodeReadings(columns: readonly Column[]): Uint8Array {
   writer.varint(allMs.length);
   writeNumbers(writer, allMs);
   for (const { property, timesMs, values } of columns) {
-    writeText(writer, property);
+    writeString(writer, property);
     const start = writer.beginBlock();
     writer.varint(timesMs.length);
     if (timesMs.length < allMs.length) {
@@ -56,9 +56,9 @@ export function decodeReadings(block: Uint8Array, paths?: readonly string[]): Co
   const columns: Column[] = [];
   let before: string | undefined;
   while (reader.remaining > 0) {
-    const property = readText(reader);
+    const property = readString(reader);
     const part = takePart(reader, block);
-    if (before !== undefined && property <= before) refuseBlock('its columns are not sorted');
+    if (before !== undefined && property <= before) throwCorruptBlock('its columns are not sorted');
     before = property;
     if (isSelected(property, paths)) columns.push(readColumn(part, property, allMs));
   }
@@ -73,7 +73,7 @@ export function mergeReadings(blocks: readonly Uint8Array[]): Uint8Array {
 
 function readColumn(part: ByteReader, property: string, allMs: readonly number[]): Column {
   const count = part.varint();
-  if (count === 0 || count > allMs.length) refuseBlock('a column has a wrong length');
+  if (count === 0 || count > allMs.length) throwCorruptBlock('a column has a wrong length');
   const timesMs = count === allMs.length ? allMs : readNumbers(part, count).map((at) => allMs[at] ?? Number.NaN);
   if (timesMs !== allMs) checkRising(timesMs);
   const values = readValues(part, count);

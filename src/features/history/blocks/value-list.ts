@@ -2,7 +2,7 @@ import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { HistoryValue } from '../api/history-data.js';
 import { integerMax } from './integer-list.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readTexts, writeTexts } from './text-list.js';
+import { readStrings, writeStrings } from './text-list.js';
 
 /** Values of the first byte of a list: it has only numbers, or values of mixed types. */
 const onlyNumbers = 0;
@@ -26,7 +26,7 @@ export function writeValues(writer: ByteWriter, values: readonly HistoryValue[])
     writer,
     values.filter((value) => typeof value === 'number'),
   );
-  writeTexts(
+  writeStrings(
     writer,
     values.filter((value) => typeof value === 'string'),
   );
@@ -42,13 +42,14 @@ export function readValues(reader: ByteReader, count: number): HistoryValue[] {
   if (form === onlyNumbers) return readNumbers(reader, count);
   if (form !== mixed) reader.fail();
   const typeOfEach = readNumbers(reader, count);
-  const countOf = (wanted: number): number => typeOfEach.reduce((sum, type) => (type === wanted ? sum + 1 : sum), 0);
+  const countOf = (expected: number): number =>
+    typeOfEach.reduce((sum, type) => (type === expected ? sum + 1 : sum), 0);
   const numbers = readNumbers(reader, countOf(types.number)).values();
-  const texts = readTexts(reader, countOf(types.text)).values();
+  const strings = readStrings(reader, countOf(types.text)).values();
   const longs = readLongs(reader, countOf(types.long)).values();
   return typeOfEach.map((type) => {
     if (type === types.number) return numbers.next().value ?? 0;
-    if (type === types.text) return texts.next().value ?? '';
+    if (type === types.text) return strings.next().value ?? '';
     if (type === types.long) return longs.next().value ?? 0n;
     if (type !== types.true && type !== types.false) reader.fail();
     return type === types.true;

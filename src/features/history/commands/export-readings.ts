@@ -6,7 +6,7 @@ import type { CommandRuntime } from '../../../host/commands/command.js';
 import type { HistoryPage, HistoryPoint } from '../api.js';
 import { WideTable } from '../files/wide-table.js';
 import { csvHeader, pointsToCsv } from '../files/write-csv.js';
-import { createTimeText, noteCompleteness } from './print-history.js';
+import { createTimeFormatter, noteCompleteness } from './print-history.js';
 import { createProgress } from '../../../host/commands/progress.js';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
@@ -53,7 +53,7 @@ export async function exportReadings(
     throw new ClusterError('invalid-options', `cannot write ${path}: ${errorText(cause)}`, { cause });
   });
   try {
-    for await (const piece of encode(count())) await handle.writeFile(piece);
+    for await (const chunk of encode(count())) await handle.writeFile(chunk);
     await handle.sync();
     await handle.close();
     await rename(partial, path);
@@ -78,12 +78,12 @@ async function chooseFormat(
   if (localTimes && zone === undefined) {
     throw new ClusterError('invalid-options', '--local-times needs --zone, such as Europe/Berlin');
   }
-  const showTime = createTimeText(localTimes ? zone : undefined);
+  const formatTime = createTimeFormatter(localTimes ? zone : undefined);
   const table = wide ? new WideTable() : undefined;
   // The header needs all properties, so the readings are read twice.
   if (table !== undefined) for await (const { items } of read()) table.learn(items);
   return async function* toCsv(batches) {
     yield table?.toHeader() ?? csvHeader;
-    for await (const points of batches) yield table?.toRows(points, showTime) ?? pointsToCsv(points, showTime);
+    for await (const points of batches) yield table?.toRows(points, formatTime) ?? pointsToCsv(points, formatTime);
   };
 }

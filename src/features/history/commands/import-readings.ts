@@ -19,7 +19,7 @@ export interface ImportFlags extends FileOptions {
   readonly dryRun: boolean;
 }
 
-interface Fault {
+interface RowError {
   readonly line: number;
   readonly fault: string;
 }
@@ -30,7 +30,7 @@ interface Fault {
  */
 const batchWeightMax = 200_000;
 /** Maximum number of row errors that are printed. One wrong flag can make every row invalid. */
-const shownFaultsMax = 100;
+const shownErrorsMax = 100;
 
 /** Imports the valid rows of a file, and reports the invalid ones. Rejects at the end if there were any. */
 export async function importReadings(
@@ -40,33 +40,33 @@ export async function importReadings(
   write: (request: WriteRequest) => Promise<WriteResult>,
 ): Promise<void> {
   const { dryRun } = flags;
-  const placeError = (cause: unknown): never => {
+  const throwWithPath = (cause: unknown): never => {
     const { code } = ClusterError.from(cause, 'invalid-value');
     throw new ClusterError(code, escapeControls(`${path}: ${withoutCode(errorText(cause))}`), { cause });
   };
-  const handle = await open(path).catch(placeError);
+  const handle = await open(path).catch(throwWithPath);
   const run = new Import(work, path, (points) => write({ points, dryRun, skipsFaults: true, source: basename(path) }));
   const progress = createProgress(work.terminal);
   const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
     const file = await openReadingsFile(handle, { ...flags, onSurvey });
-    await run.read(file, file.columns.some(({ role }) => role === 'reading') ? await askProducts(work) : []);
+    await run.read(file, file.columns.some(({ role }) => role === 'reading') ? await fetchProducts(work) : []);
   } catch (error) {
     const { readings } = run.counts;
     if (!dryRun && readings > 0) work.terminal.note(`${readings} readings are stored; a second import doubles nothing`);
-    placeError(error);
+    throwWithPath(error);
   } finally {
     await handle.close();
   }
   const { readings, empty, bad } = run.counts;
-  if (bad > shownFaultsMax) work.terminal.note(`${bad - shownFaultsMax} more rows are bad`);
+  if (bad > shownErrorsMax) work.terminal.note(`${bad - shownErrorsMax} more rows are bad`);
   const sums = [`${readings} readings ${dryRun ? 'would be stored' : 'stored'}`, `${bad} bad rows`];
   work.print({ ...run.counts, dryRun }, [...sums, ...(empty > 0 ? [`${empty} rows without a value`] : [])].join(', '));
   if (bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
 /** Fetches the product models. They are only used for warnings, so the import continues if this fails. */
-function askProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
+function fetchProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
   return listProducts(work).catch((error: unknown) => {
     work.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
     return [];
@@ -83,7 +83,7 @@ class Import {
   /** Warnings by product name. They are printed and removed at the product's first row. */
   readonly #warnings = new Map<string, readonly string[]>();
   #batch: { readonly line: number; readonly point: HistoryPoint }[] = [];
-  #faults: Fault[] = [];
+  #rowErrors: RowError[] = [];
   #weight = 0;
 
   constructor(work: CommandRuntime, path: string, write: (points: readonly HistoryPoint[]) => Promise<WriteResult>) {
@@ -100,15 +100,15 @@ class Import {
     });
     terminal.note(escapeControls(`columns: ${meanings.join(', ')}`));
     for (const note of file.notes) terminal.note(escapeControls(note));
-    this.#compare(file, products);
+    this.#prepareWarnings(file, products);
     const progress = createProgress(terminal);
     for await (const rows of file.rows) {
       for (const row of rows) {
-        if ('fault' in row) this.#faults.push(row);
+        if ('fault' in row) this.#rowErrors.push(row);
         else if ('skipped' in row) this.#note(row.line, `skipped a row of ${row.skipped}`);
         else if (row.point === undefined) this.counts.empty += 1;
         else this.#add(row.line, row.point);
-        if (this.#weight >= batchWeightMax || this.#faults.length >= shownFaultsMax) await this.#send();
+        if (this.#weight >= batchWeightMax || this.#rowErrors.length >= shownErrorsMax) await this.#send();
       }
       const share = file.progressAt(rows.at(-1)?.line ?? 0);
       progress(
@@ -118,7 +118,7 @@ class Import {
     await this.#send();
   }
 
-  #compare({ columns }: OpenedFile, products: readonly ProductModel[]): void {
+  #prepareWarnings({ columns }: OpenedFile, products: readonly ProductModel[]): void {
     for (const product of products) this.#warnings.set(product.name, describeSimilarProperties(columns, product));
   }
 
@@ -136,7 +136,7 @@ class Import {
       this.#batch.push({ line, point });
       this.#weight += weighPoint(point);
     } catch (error) {
-      this.#faults.push({ line, fault: withoutCode(errorText(error)) });
+      this.#rowErrors.push({ line, fault: withoutCode(errorText(error)) });
     }
   }
 
@@ -153,18 +153,18 @@ class Import {
   }
 
   async #send(): Promise<void> {
-    const [batch, faults] = [this.#batch, this.#faults];
-    [this.#batch, this.#faults, this.#weight] = [[], [], 0];
+    const [batch, rowErrors] = [this.#batch, this.#rowErrors];
+    [this.#batch, this.#rowErrors, this.#weight] = [[], [], 0];
     const result = batch.length === 0 ? undefined : await this.#write(batch.map(({ point }) => point));
     const refused = new Map(result?.faults.map(({ index, message }) => [index, message]));
     for (const [index, { line, point }] of batch.entries()) {
-      const fault = refused.get(index);
-      if (fault === undefined) this.counts.readings += Object.keys(point.properties).length;
-      else faults.push({ line, fault });
+      const message = refused.get(index);
+      if (message === undefined) this.counts.readings += Object.keys(point.properties).length;
+      else rowErrors.push({ line, fault: message });
     }
-    for (const { line, fault } of faults.toSorted((one, other) => one.line - other.line)) {
+    for (const { line, fault } of rowErrors.toSorted((one, other) => one.line - other.line)) {
       this.counts.bad += 1;
-      if (this.counts.bad <= shownFaultsMax) this.#note(line, fault);
+      if (this.counts.bad <= shownErrorsMax) this.#note(line, fault);
     }
   }
 }

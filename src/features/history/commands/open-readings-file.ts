@@ -48,11 +48,11 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     return { ...file, progressAt: (line) => line / file.rowCount };
   }
   let readBytes = 0;
-  const kept = new Map([[0, Promise.resolve(first)]]);
+  const bufferedChunks = new Map([[0, Promise.resolve(first)]]);
   const readPipe = (position: number, pass: Pass): Promise<Uint8Array> => {
-    const reading = kept.get(position) ?? readAt(null, chunkBytes).then((chunk) => chunk.slice());
-    if (pass === 'last') kept.delete(position);
-    else kept.set(position, reading);
+    const reading = bufferedChunks.get(position) ?? readAt(null, chunkBytes).then((chunk) => chunk.slice());
+    if (pass === 'last') bufferedChunks.delete(position);
+    else bufferedChunks.set(position, reading);
     return reading;
   };
   async function* readChunks(pass: Pass): AsyncGenerator<Uint8Array> {
@@ -98,14 +98,14 @@ async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
 function findCompressors(): ParquetSource['compressors'] {
   const zstd: unknown = Reflect.get(zlib, 'zstdDecompressSync');
   return {
-    GZIP: unpack(zlib.gunzipSync),
-    BROTLI: unpack(zlib.brotliDecompressSync),
-    ...(typeof zstd === 'function' && { ZSTD: unpack((bytes, options) => zstd(bytes, options)) }),
+    GZIP: limitOutput(zlib.gunzipSync),
+    BROTLI: limitOutput(zlib.brotliDecompressSync),
+    ...(typeof zstd === 'function' && { ZSTD: limitOutput((bytes, options) => zstd(bytes, options)) }),
   };
 }
 
 /** Wraps a decompressor so that its output is limited to the length that the Parquet page declares. */
-function unpack(run: (bytes: Uint8Array, options: { maxOutputLength: number }) => Uint8Array) {
+function limitOutput(run: (bytes: Uint8Array, options: { maxOutputLength: number }) => Uint8Array) {
   return (bytes: Uint8Array, length: number): Uint8Array =>
     new Uint8Array(run(bytes, { maxOutputLength: Math.max(1, length) }));
 }

@@ -12,12 +12,12 @@ import type {
   HistoryPage,
   HistoryPoint,
 } from '../api.js';
-import { answerToRows } from '../query/answer-rows.js';
+import { resultToRows } from '../query/answer-rows.js';
 import { aggregateNames } from '../query/questions.js';
 import { openZone } from '../query/time-text.js';
 
 /** Lag of the store above which a note is printed. */
-const behindMsMax = 10_000;
+const lagMsMax = 10_000;
 const widthMax = 40;
 
 /**
@@ -28,25 +28,25 @@ export function noteCompleteness(
   { terminal }: CommandRuntime,
   { completeUntilMs, notes = [] }: HistoryCompleteness,
 ): void {
-  if (terminal.clock.wallMs() - completeUntilMs > behindMsMax) {
+  if (terminal.clock.wallMs() - completeUntilMs > lagMsMax) {
     terminal.note(`reports that arrived after ${timeToText(completeUntilMs)} may be missing`);
   }
   for (const note of notes) terminal.note(escapeControls(note));
 }
 
 /** Prints a table with one line for each period and series. */
-export function printAnswer(work: CommandRuntime, answer: HistoryAnswer, zone: string | undefined): void {
-  noteCompleteness(work, answer);
-  const [first] = answer.series;
+export function printQueryResult(work: CommandRuntime, result: HistoryAnswer, zone: string | undefined): void {
+  noteCompleteness(work, result);
+  const [first] = result.series;
   if (first === undefined) return work.hint('no readings match');
-  const rows = [...answerToRows(answer)];
+  const rows = [...resultToRows(result)];
   if (work.json) {
     for (const row of rows) work.print(row, []);
     return;
   }
   const names = aggregateNames.filter((name) => name in first.values);
-  const showTime = createTimeText(zone);
-  const times = new Map(answer.timesMs.map((timeMs) => [timeMs, showTime(timeMs)]));
+  const formatTime = createTimeFormatter(zone);
+  const times = new Map(result.timesMs.map((timeMs) => [timeMs, formatTime(timeMs)]));
   const table = [
     ['TIME', 'GROUP', 'PROPERTY', ...names.map((name) => name.toUpperCase())],
     ...rows.map((row) =>
@@ -68,9 +68,9 @@ export async function printPoints(
   batches: AsyncIterable<HistoryPage<HistoryPoint>>,
   zone: string | undefined,
 ): Promise<void> {
-  const showTime = createTimeText(zone);
+  const formatTime = createTimeFormatter(zone);
   const toLine = ({ timeMs, device, properties }: HistoryPoint): string =>
-    `${showTime(timeMs)}  ${device}  ${toJson(properties)}`;
+    `${formatTime(timeMs)}  ${device}  ${toJson(properties)}`;
   if (!(await printPages(work, batches, toLine))) work.hint('no readings match');
 }
 
@@ -80,17 +80,17 @@ export async function printEntries(
   read: (after: string) => Promise<HistoryPage<HistoryEntry>>,
   zone: string | undefined,
 ): Promise<void> {
-  const showTime = createTimeText(zone);
+  const formatTime = createTimeFormatter(zone);
   const toLine = ({ timeMs, device, kind, name, value }: HistoryEntry): string =>
-    [showTime(timeMs), device || '-', kind, name, toJson(value)].join('  ');
+    [formatTime(timeMs), device || '-', kind, name, toJson(value)].join('  ');
   if (!(await printPages(work, eachPage(read), toLine))) work.hint('no entries match');
 }
 
 /** Formats the description of one history as a human-readable line. */
 export function infoToLine({ name, products, keepMs, keepSummariesMs, database }: HistoryInfo): string {
   const more = database === undefined ? `summaries ${durationToText(keepSummariesMs)}` : `in ${database}`;
-  const kept = `readings ${durationToText(keepMs)}  ${more}`;
-  return escapeControls(`${name}  ${kept}  ${products?.join(', ') ?? 'all other products'}`);
+  const retention = `readings ${durationToText(keepMs)}  ${more}`;
+  return escapeControls(`${name}  ${retention}  ${products?.join(', ') ?? 'all other products'}`);
 }
 
 /** Prints the items of all pages. Returns false if there were none. */
@@ -112,7 +112,7 @@ async function printPages<Item>(
 /**
  * Creates a formatter of times with the UTC offset of `zone`, or in UTC. Throws `invalid-options` for an unknown zone.
  */
-export function createTimeText(zone: string | undefined): (timeMs: number) => string {
+export function createTimeFormatter(zone: string | undefined): (timeMs: number) => string {
   if (zone === undefined) return timeToText;
   const offsetAt = openZone(zone);
   return (timeMs) => {

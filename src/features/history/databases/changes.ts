@@ -1,18 +1,18 @@
 import type { HistoryEntry } from '../api.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import type { Changes, Reading } from './history-database.js';
 
 /** The effect of one queue message: rows to write, or a device to remove. */
-export type Change = Taken | { readonly removed: string };
+export type Change = EventRows | { readonly removed: string };
 
 /** Drops the rows of each device that a later change in the list removes. */
 export function withoutRemovedRows(changes: readonly Change[]): Change[] {
   const removed = new Set<string>();
-  const stays = ({ device }: { readonly device: string }): boolean => !removed.has(device);
+  const shouldKeep = ({ device }: { readonly device: string }): boolean => !removed.has(device);
   const reversed = changes.toReversed().map((change): Change => {
     if ('removed' in change) removed.add(change.removed);
     if ('removed' in change || removed.size === 0) return change;
-    return { points: change.points.filter(stays), entries: change.entries.filter(stays) };
+    return { points: change.points.filter(shouldKeep), entries: change.entries.filter(shouldKeep) };
   });
   return reversed.toReversed();
 }

@@ -8,7 +8,7 @@ import type { HistoryEntry } from '../api.js';
 import type { DeviceRange } from '../history-store.js';
 import type {
   Changes,
-  DatabasePlace,
+  DatabaseConfig,
   EntryFilter,
   HistoryDatabase,
   Reading,
@@ -23,7 +23,7 @@ import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows
 /** Time span of one table partition. Old data expires by dropping whole partitions. */
 const weekMs = 604_800_000;
 /** Maximum number of weeks in one insert. The server rejects an insert that touches more than 100 partitions. */
-const weeksAtOnce = 64;
+const weeksPerInsertMax = 64;
 const pollMs = 200;
 
 /**
@@ -34,18 +34,18 @@ export class ClickHouse implements HistoryDatabase {
   readonly countsMeters = true;
   /** Large, because a mutation rewrites whole parts, and so costs the same for one device as for many. */
   readonly devicesPerRemovalMax = 1000;
-  readonly #place: DatabasePlace;
+  readonly #config: DatabaseConfig;
   readonly #http: HttpDatabase;
   readonly #readings: string;
   readonly #entries: string;
   /** Whether the server supports the deduplication token setting. `undefined` until the first insert has checked. */
-  #knowsToken: boolean | undefined;
+  #supportsToken: boolean | undefined;
 
-  constructor(place: DatabasePlace) {
-    this.#place = place;
-    this.#http = new HttpDatabase(place, { ports: [8123, 8443], parameter: 'database' });
-    this.#readings = `\`${place.tables.readings}\``;
-    this.#entries = `\`${place.tables.entries}\``;
+  constructor(config: DatabaseConfig) {
+    this.#config = config;
+    this.#http = new HttpDatabase(config, { ports: [8123, 8443], parameter: 'database' });
+    this.#readings = `\`${config.tables.readings}\``;
+    this.#entries = `\`${config.tables.entries}\``;
   }
 
   async prepare(): Promise<void> {
@@ -69,24 +69,26 @@ export class ClickHouse implements HistoryDatabase {
   }
 
   async remove(devices: readonly string[]): Promise<readonly string[]> {
-    const { tables, clock } = this.#place;
+    const { tables, clock } = this.#config;
     const where = oneOf('device', devices);
-    const left = [...(await this.#remove(tables.readings, where)), ...(await this.#remove(tables.entries, where))];
-    if (left.length > 0) await sleep(clock, pollMs);
-    return left;
+    const remaining = [...(await this.#remove(tables.readings, where)), ...(await this.#remove(tables.entries, where))];
+    if (remaining.length > 0) await sleep(clock, pollMs);
+    return remaining;
   }
 
   async removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
-    const { tables, clock } = this.#place;
-    const left = await this.#remove(tables.readings, selectReadings({ ...range, devices: [device] }));
-    if (left.length > 0) await sleep(clock, pollMs);
-    return left.length === 0;
+    const { tables, clock } = this.#config;
+    const remaining = await this.#remove(tables.readings, selectReadings({ ...range, devices: [device] }));
+    if (remaining.length > 0) await sleep(clock, pollMs);
+    return remaining.length === 0;
   }
 
   async expire(beforeMs: number): Promise<void> {
-    const { readings, entries } = this.#place.tables;
+    const { readings, entries } = this.#config.tables;
     for (const table of [readings, entries]) {
-      const parts = await this.#select(`SELECT DISTINCT partition FROM system.parts WHERE ${isOf(table)} AND active`);
+      const parts = await this.#select(
+        `SELECT DISTINCT partition FROM system.parts WHERE ${tableCondition(table)} AND active`,
+      );
       const weeks = parts
         .map((part) => readNumber(part['partition']))
         .filter((week) => (week + 1) * weekMs <= beforeMs);
@@ -131,7 +133,7 @@ export class ClickHouse implements HistoryDatabase {
 
   readEntries(filter: EntryFilter): Promise<readonly Row[]> {
     const { devices, kinds, name, limit } = filter;
-    const conditions = [isIn(filter), oneOf('kind', kinds)];
+    const conditions = [timeCondition(filter), oneOf('kind', kinds)];
     if (devices !== undefined) conditions.push(oneOf('device', devices));
     if (name !== undefined) conditions.push(oneOf('name', [name]));
     const rest = `WHERE ${conditions.join(' AND ')} ORDER BY ms LIMIT ${limit}`;
@@ -147,15 +149,18 @@ export class ClickHouse implements HistoryDatabase {
    * the background. Resolves with the devices that still have matching rows.
    */
   async #remove(table: string, where: string): Promise<readonly string[]> {
-    const mutations = await this.#select(`SELECT * FROM system.mutations WHERE ${isOf(table)} AND NOT is_done`);
+    const mutations = await this.#select(
+      `SELECT * FROM system.mutations WHERE ${tableCondition(table)} AND NOT is_done`,
+    );
     const rows = await this.#select(`SELECT DISTINCT device FROM \`${table}\` WHERE ${where}`);
-    const left = rows.map((row) => readText(row['device']));
-    if (left.length === 0) return left;
+    const remaining = rows.map((row) => readText(row['device']));
+    if (remaining.length === 0) return remaining;
     // Version 18 does not have this column.
-    const fault = mutations.map((mutation) => mutation['latest_fail_reason']).find(Boolean);
-    if (typeof fault === 'string') throw new ClusterError('unavailable', `a mutation of ${table} fails: ${fault}`);
+    const failReason = mutations.map((mutation) => mutation['latest_fail_reason']).find(Boolean);
+    if (typeof failReason === 'string')
+      throw new ClusterError('unavailable', `a mutation of ${table} fails: ${failReason}`);
     if (mutations.length === 0) await this.#run(`ALTER TABLE \`${table}\` DELETE WHERE ${where}`);
-    return left;
+    return remaining;
   }
 
   /** Inserts rows in a binary format, because the server rounds some numbers when it parses them from text. */
@@ -166,20 +171,20 @@ export class ClickHouse implements HistoryDatabase {
   ): Promise<Refusal | undefined> {
     const writers = new Map<number, RowWriter>();
     for (const item of items) {
-      const group = Math.floor(item.timeMs / (weeksAtOnce * weekMs));
+      const group = Math.floor(item.timeMs / (weeksPerInsertMax * weekMs));
       const writer = writers.get(group) ?? new RowWriter();
       writers.set(group, writer);
       write(writer, item);
     }
     if (writers.size === 0) return undefined;
-    this.#knowsToken ??= (await this.#select(clickHouseToken.findSql)).length > 0;
+    this.#supportsToken ??= (await this.#select(clickHouseToken.findSql)).length > 0;
     // Disable deduplication: a replicated table would skip an insert that restores an earlier value. From version 26.2
     // on, only a fresh token prevents that.
     const parameters = { query: `INSERT INTO ${target} FORMAT RowBinary`, insert_deduplicate: '0' };
     for (const { bytes } of writers.values()) {
       const refusal = await this.#http.insert({
         path: '/',
-        parameters: this.#knowsToken
+        parameters: this.#supportsToken
           ? { ...parameters, [clickHouseToken.setting]: clickHouseToken.draw() }
           : parameters,
         body: bytes.view(),
@@ -199,7 +204,7 @@ export class ClickHouse implements HistoryDatabase {
     const parameters = {
       // Without this setting, an error can follow a 200 status.
       wait_end_of_query: '1',
-      max_execution_time: String(Math.ceil(this.#place.timeoutMs / 1000)),
+      max_execution_time: String(Math.ceil(this.#config.timeoutMs / 1000)),
       max_query_size: String(Math.max(262_144, 4 * sql.length)),
     };
     return this.#http.request({ path: '/', parameters, body: sql });
@@ -244,22 +249,22 @@ function writeEntry(writer: RowWriter, { device, timeMs, kind, name, value }: Hi
 }
 
 function selectReadings(filter: Omit<ReadingFilter, 'limit'>): string {
-  const conditions = [isIn(filter), oneOf('device', filter.devices)];
+  const conditions = [timeCondition(filter), oneOf('device', filter.devices)];
   const paths = filter.properties?.map((path) => `property = ${quote(path)} OR ${beginsWith('property', `${path}.`)}`);
   if (paths !== undefined) conditions.push(`(${paths.join(' OR ')})`);
   return conditions.join(' AND ');
 }
 
-function isIn({ fromMs, toMs }: Omit<Window, 'limit'>): string {
+function timeCondition({ fromMs, toMs }: Omit<Window, 'limit'>): string {
   return `ms >= ${fromMs} AND ms < ${toMs}`;
 }
 
-function isOf(table: string): string {
+function tableCondition(table: string): string {
   return `database = currentDatabase() AND table = ${quote(table)}`;
 }
 
-function oneOf(column: string, texts: readonly string[]): string {
-  return `${column} IN (${texts.map((text) => quote(text)).join()})`;
+function oneOf(column: string, values: readonly string[]): string {
+  return `${column} IN (${values.map((text) => quote(text)).join()})`;
 }
 
 /** Builds a prefix test as a range condition, which can use the table's key. `prefix` ends with `.` or `/`. */

@@ -14,7 +14,7 @@ export interface EdgeCollection {
   readonly send: (event: RecordedEvent) => Promise<void>;
 }
 
-const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
+const baseSettings: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
 /**
  * Retry policy of the consumer. A queue that is full or unavailable rejects every record, so the attempts last for
  * three days.
@@ -45,7 +45,7 @@ export async function stopCollectingEdges(host: FeatureHost, history: string): P
 }
 
 async function define(streams: NodeStreams, history: string, sources: readonly StreamSource[]): Promise<void> {
-  await setStream(streams, nameOf(history), sources.length === 0 ? usual : { ...usual, sources });
+  await setStream(streams, nameOf(history), sources.length === 0 ? baseSettings : { ...baseSettings, sources });
 }
 
 function nameOf(history: string): string {

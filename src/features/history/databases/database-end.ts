@@ -2,10 +2,10 @@ import { every } from '../../../base/time/every.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';
 import { type Item, Outcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import { type Change, devicesOf, joinChanges, withoutRemovedRows } from './changes.js';
 import { HeldDevices, type HoldingParts } from './held-devices.js';
-import type { DatabasePlace, HistoryDatabase, OpenDatabase } from './history-database.js';
+import type { DatabaseConfig, HistoryDatabase, OpenDatabase } from './history-database.js';
 import { Removals } from './removals.js';
 
 /** The removal state of one link to the database. */
@@ -14,7 +14,7 @@ export interface LinkRemovals {
   readonly held: HeldDevices;
 }
 
-export interface DatabaseEndOptions extends Pick<DatabasePlace, 'tables' | 'timeoutMs'>, HoldingParts {
+export interface DatabaseConnectorOptions extends Pick<DatabaseConfig, 'tables' | 'timeoutMs'>, HoldingParts {
   readonly findKeepMs: () => number;
   /** Converts a queue message. Throws if the message should become a dead letter. */
   readonly toChange: (message: BridgeMessage) => Change;
@@ -25,19 +25,19 @@ export interface DatabaseEndOptions extends Pick<DatabasePlace, 'tables' | 'time
 }
 
 /** Interval between deletions of expired rows. */
-const expiryMs = 3_600_000;
+const expiryIntervalMs = 3_600_000;
 /**
  * How long a batch waits for its new removals, and again for the stream of held changes. Each wait is also capped at a
  * quarter of the batch's deadline.
  */
 const removalWaitMs = 1000;
-const heldText = 'the earlier messages of a removed device are not written yet';
+const heldReason = 'the earlier messages of a removed device are not written yet';
 
 /**
  * Creates the connector that writes the messages of a history's bridge to the database. It runs only on the leader of
  * the queue, which makes it the one place that also deletes expired rows.
  */
-export function createDatabaseEnd(open: OpenDatabase, findOptions: () => DatabaseEndOptions): BridgeEnd {
+export function createDatabaseConnector(open: OpenDatabase, findOptions: () => DatabaseConnectorOptions): BridgeEnd {
   return {
     configure(plan) {
       requireOneHost(plan);
@@ -58,7 +58,7 @@ export function createDatabaseEnd(open: OpenDatabase, findOptions: () => Databas
               .catch((error: unknown) => logger.debug('a connection to a database did not close', { error }));
           });
           await database.prepare();
-          keepExpiring(database, options, context);
+          startExpiry(database, options, context);
           return createLink(database, options, context);
         },
       };
@@ -66,7 +66,7 @@ export function createDatabaseEnd(open: OpenDatabase, findOptions: () => Databas
   };
 }
 
-function createLink(database: HistoryDatabase, options: DatabaseEndOptions, context: BridgeContext): BridgeLink {
+function createLink(database: HistoryDatabase, options: DatabaseConnectorOptions, context: BridgeContext): BridgeLink {
   const removals = new Removals(database, context, options.describe);
   const held = new HeldDevices(options, database, removals, context);
   const link = { removals, held };
@@ -77,7 +77,7 @@ function createLink(database: HistoryDatabase, options: DatabaseEndOptions, cont
     async send(batch) {
       const outcome = new Outcome(batch, context);
       const all = outcome.encode(options.toChange);
-      const { free, aside } = sortChanges(all, await beginRemovals(all, link, waitMs), link, outcome);
+      const { free, aside } = splitChanges(all, await beginRemovals(all, link, waitMs), link, outcome);
       const changes = aside.map(({ message, data }) => ({ device: message.key, change: data }));
       const reason = changes.length === 0 ? undefined : await held.hold(changes, waitMs);
       if (reason !== undefined) outcome.fail(aside, { kind: 'wait', reason });
@@ -123,14 +123,14 @@ async function beginRemovals(
  * Splits a batch into changes to write now (`free`) and changes to hold (`aside`), and leaves the rest in the queue.
  * This ensures that an unfinished removal never deletes a row that came after it.
  */
-function sortChanges(
+function splitChanges(
   items: readonly Item<Change>[],
   waitingRemovals: ReadonlySet<string>,
   { removals, held }: LinkRemovals,
   outcome: Outcome,
-): Record<'free' | 'aside', Item<Taken>[]> {
+): Record<'free' | 'aside', Item<EventRows>[]> {
   const changes = withoutRemovedRows(items.map(({ data }) => data));
-  const sorted: Record<'free' | 'aside', Item<Taken>[]> = { free: [], aside: [] };
+  const sorted: Record<'free' | 'aside', Item<EventRows>[]> = { free: [], aside: [] };
   const waiting = new Map<string, string>();
   for (const [at, item] of items.entries()) {
     const data = changes[at] ?? item.data;
@@ -139,7 +139,7 @@ function sortChanges(
     let reason = waiting.get(key);
     for (const device of devices) {
       const passes = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
-      if (!passes) reason ??= held.has(device) ? heldText : removals.findBlockReason(device);
+      if (!passes) reason ??= held.has(device) ? heldReason : removals.findBlockReason(device);
     }
     if (reason !== undefined) {
       waiting.set(key, reason);
@@ -151,9 +151,9 @@ function sortChanges(
   return sorted;
 }
 
-function keepExpiring(
+function startExpiry(
   database: HistoryDatabase,
-  { findKeepMs, onExpiry }: DatabaseEndOptions,
+  { findKeepMs, onExpiry }: DatabaseConnectorOptions,
   { clock, cancel }: BridgeContext,
 ): void {
   let isRunning = false;
@@ -168,6 +168,6 @@ function keepExpiring(
     }
     isRunning = false;
   };
-  cancel.listen(every(clock, expiryMs, () => void expire()));
+  cancel.listen(every(clock, expiryIntervalMs, () => void expire()));
   void expire();
 }

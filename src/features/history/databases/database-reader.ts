@@ -2,7 +2,7 @@ import type { CancelToken } from '../../../base/cancel.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
 import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.js';
-import { checkAnswerCost } from '../machine/query-cost.js';
+import { checkResultCost } from '../machine/query-cost.js';
 import { addToSummary, startSummary, type Summary } from '../machine/summary.js';
 import { entryToKey } from './changes.js';
 import type { HistoryDatabase, Reading, Row, SummaryFilter } from './history-database.js';
@@ -23,10 +23,10 @@ export const databaseLimits = {
 } as const;
 
 /** Runs a statement on behalf of a query. */
-export type Ask = <Result>(statement: (database: HistoryDatabase) => Promise<Result>) => Promise<Result>;
+export type RunStatement = <Result>(statement: (database: HistoryDatabase) => Promise<Result>) => Promise<Result>;
 
 /** Summaries by device, property and period index. */
-type Found = Map<string, Map<string, Map<number, Summary>>>;
+type SummaryIndex = Map<string, Map<string, Map<number, Summary>>>;
 
 /**
  * Runs one query against a database, as a series of statements of bounded size. `DatabaseStore` creates a reader per
@@ -38,7 +38,7 @@ type Found = Map<string, Map<string, Map<number, Summary>>>;
  * aggregates them itself, up to `databaseLimits.readingsMax` per query.
  */
 export class DatabaseReader {
-  readonly #ask: Ask;
+  readonly #runStatement: RunStatement;
   readonly #countsMeters: boolean;
   readonly #removed: ReadonlySet<string>;
   /** Number of raw readings that this query has needed so far. */
@@ -50,16 +50,23 @@ export class DatabaseReader {
   #checkAhead: (() => Promise<void>) | undefined;
 
   /** Devices in `removed` are omitted from all results. */
-  constructor(ask: Ask, countsMeters: boolean, cancel: CancelToken, removed: ReadonlySet<string> = new Set()) {
+  constructor(
+    runStatement: RunStatement,
+    countsMeters: boolean,
+    cancel: CancelToken,
+    removed: ReadonlySet<string> = new Set(),
+  ) {
     this.#removed = removed;
     this.#countsMeters = countsMeters;
-    this.#ask = (statement) =>
-      cancel.cancelled ? Promise.reject(new ClusterError('cancelled', 'the caller waits no longer')) : ask(statement);
+    this.#runStatement = (statement) =>
+      cancel.cancelled
+        ? Promise.reject(new ClusterError('cancelled', 'the caller waits no longer'))
+        : runStatement(statement);
   }
 
   async *listDevices(prefix: string): AsyncIterable<readonly string[]> {
     const { namesMax } = databaseLimits;
-    const rows = await this.#ask((database) => database.listDevices(prefix, namesMax + 1));
+    const rows = await this.#runStatement((database) => database.listDevices(prefix, namesMax + 1));
     const names = new Set(rows.map((row) => readText(row['device'])));
     if (names.size > namesMax) {
       throw new ClusterError('too-large', `the history has more than ${namesMax} devices: name a product`);
@@ -78,12 +85,12 @@ export class DatabaseReader {
     if (stretches.length > 1 || query.devices.length > step) {
       // If all numbers are fetched raw, the limit on readings also keeps the counting statements short, so they can
       // cover more devices.
-      const countStep = this.#addsAllNumbers(query) ? devicesAtOnce : step;
+      const countStep = this.#needsAllNumbersRaw(query) ? devicesAtOnce : step;
       this.#checkAhead = () =>
         this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);
     }
     for (; at < query.devices.length; at += step) {
-      const found: Found = new Map();
+      const found: SummaryIndex = new Map();
       for (const stretch of stretches) {
         await this.#summarize({ ...query, devices: query.devices.slice(at, at + step) }, stretch, found);
       }
@@ -105,7 +112,8 @@ export class DatabaseReader {
     for (const device of selection.properties?.length === 0 ? [] : this.#withoutRemoved(selection.devices)) {
       for await (const readings of this.#readReadings(device, selection)) {
         const points = new Map<number, [string, HistoryValue][]>();
-        for (const { timeMs, property, value } of readings) take(points, timeMs, () => []).push([property, value]);
+        for (const { timeMs, property, value } of readings)
+          getOrCreate(points, timeMs, () => []).push([property, value]);
         yield Array.from(points, ([timeMs, pairs]) => ({
           device,
           timeMs,
@@ -119,17 +127,17 @@ export class DatabaseReader {
     const { devices, kinds } = query;
     if (devices?.length === 0 || kinds.length === 0) return;
     // A long list of devices would not fit into a statement, so the rows are filtered here instead.
-    const wanted =
+    const requested =
       devices !== undefined && devices.length > databaseLimits.devicesAtOnce ? new Set(devices) : undefined;
     const batches = readByTime(query, async (window) => {
-      const rows = await this.#ask((database) =>
-        database.readEntries({ ...query, ...window, devices: wanted ? undefined : devices }),
+      const rows = await this.#runStatement((database) =>
+        database.readEntries({ ...query, ...window, devices: requested ? undefined : devices }),
       );
       return rows.map((row) => rowToEntry(row, kinds));
     });
     for await (const entries of batches) {
       yield entries
-        .filter(({ device }) => (wanted?.has(device) ?? true) && !this.#removed.has(device))
+        .filter(({ device }) => (requested?.has(device) ?? true) && !this.#removed.has(device))
         .toSorted(compareEntries);
     }
   }
@@ -139,12 +147,12 @@ export class DatabaseReader {
   }
 
   /** Resolves with `undefined` if there are too many rows for one result. */
-  async #askSummaries(query: StoreQuery, stretch: Stretch): Promise<readonly Row[] | undefined> {
+  async #querySummaries(query: StoreQuery, stretch: Stretch): Promise<readonly Row[] | undefined> {
     const { devices, aggregates } = query;
     const needsIncrease = aggregates.includes('increase');
     const needsEnds = aggregates.includes('first') || aggregates.includes('last');
     const filter: SummaryFilter = { ...query, ...stretch, needsEnds, needsIncrease, limit: databaseLimits.rowsMax + 1 };
-    const rows = await this.#ask((database) => database.summarize(filter)).catch((error: unknown) => {
+    const rows = await this.#runStatement((database) => database.summarize(filter)).catch((error: unknown) => {
       if (error instanceof ClusterError && error.code === 'too-large' && stretch.count * devices.length > 1) {
         return undefined;
       }
@@ -153,12 +161,12 @@ export class DatabaseReader {
     return rows === undefined || rows.length > databaseLimits.rowsMax ? undefined : rows;
   }
 
-  #addsAllNumbers({ aggregates }: StoreQuery): boolean {
+  #needsAllNumbersRaw({ aggregates }: StoreQuery): boolean {
     return !this.#countsMeters && aggregates.includes('increase');
   }
 
   #isExact(row: Row, query: StoreQuery): boolean {
-    return isExactRow(row) && (!this.#addsAllNumbers(query) || readNumber(row['numbers']) === 0);
+    return isExactRow(row) && (!this.#needsAllNumbersRaw(query) || readNumber(row['numbers']) === 0);
   }
 
   async #checkReadings(query: StoreQuery, stretches: readonly Stretch[], step: number): Promise<void> {
@@ -177,7 +185,7 @@ export class DatabaseReader {
    */
   async #countReadings(query: StoreQuery, stretch: Stretch): Promise<number> {
     const whole = { ...stretch, count: 1, everyMs: stretch.toMs - stretch.originMs };
-    const rows = await this.#askSummaries({ ...query, aggregates: ['count'] }, whole);
+    const rows = await this.#querySummaries({ ...query, aggregates: ['count'] }, whole);
     if (rows !== undefined) {
       return rows.reduce((sum, row) => (this.#isExact(row, query) ? sum : sum + readNumber(row['readings'])), 0);
     }
@@ -189,13 +197,13 @@ export class DatabaseReader {
     return first + (await this.#countReadings({ ...query, devices: devices.slice(half) }, stretch));
   }
 
-  async #summarize(query: StoreQuery, stretch: Stretch, found: Found): Promise<void> {
-    const rows = await this.#askSummaries(query, stretch);
+  async #summarize(query: StoreQuery, stretch: Stretch, found: SummaryIndex): Promise<void> {
+    const rows = await this.#querySummaries(query, stretch);
     if (rows === undefined) return this.#summarizeHalves(query, stretch, found);
     const inexact = new Map<string, Set<string>>();
     for (const row of rows) {
       if (this.#isExact(row, query)) continue;
-      take(inexact, readText(row['device']), () => new Set()).add(readText(row['property']));
+      getOrCreate(inexact, readText(row['device']), () => new Set()).add(readText(row['property']));
     }
     for (const row of rows) {
       const [device, property] = [readText(row['device']), readText(row['property'])];
@@ -206,11 +214,11 @@ export class DatabaseReader {
     if (inexact.size === 0) return;
     await this.#checkAhead?.();
     this.#checkAhead = undefined;
-    for (const [device, properties] of inexact) await this.#addUp(device, properties, stretch, found);
+    for (const [device, properties] of inexact) await this.#summarizeRaw(device, properties, stretch, found);
   }
 
   /** Splits a statement whose result was too large, which happens for devices with many properties. */
-  async #summarizeHalves(query: StoreQuery, stretch: Stretch, found: Found): Promise<void> {
+  async #summarizeHalves(query: StoreQuery, stretch: Stretch, found: SummaryIndex): Promise<void> {
     const { devices } = query;
     if (devices.length > 1) {
       const half = devices.length >> 1;
@@ -227,13 +235,18 @@ export class DatabaseReader {
     const middleMs = stretch.originMs + count * stretch.everyMs;
     await this.#summarize(query, { ...stretch, count, toMs: middleMs }, found);
     const held = [...found.values()].flatMap((properties) => Array.from(properties.values()));
-    checkAnswerCost({ periods: held.reduce((sum, { size }) => sum + size, 0), series: 1, aggregates: 1 });
+    checkResultCost({ periods: held.reduce((sum, { size }) => sum + size, 0), series: 1, aggregates: 1 });
     const rest = { first: stretch.first + count, count: stretch.count - count, originMs: middleMs, fromMs: middleMs };
     return this.#summarize(query, { ...stretch, ...rest }, found);
   }
 
   /** Summarizes the given properties of a device from their raw readings. */
-  async #addUp(device: string, properties: ReadonlySet<string>, stretch: Stretch, found: Found): Promise<void> {
+  async #summarizeRaw(
+    device: string,
+    properties: ReadonlySet<string>,
+    stretch: Stretch,
+    found: SummaryIndex,
+  ): Promise<void> {
     for await (const readings of this.#readReadings(device, { ...stretch, properties: [...properties] })) {
       for (const { property, timeMs, value } of readings) {
         if (!properties.has(property)) continue;
@@ -249,7 +262,9 @@ export class DatabaseReader {
   #readReadings(device: string, selection: Omit<StoreSelection, 'devices'>): AsyncIterable<readonly Reading[]> {
     const { properties } = selection;
     return readByTime(selection, async (window) => {
-      const rows = await this.#ask((database) => database.readReadings({ ...window, devices: [device], properties }));
+      const rows = await this.#runStatement((database) =>
+        database.readReadings({ ...window, devices: [device], properties }),
+      );
       return rows.map((row) => rowToReading(row));
     });
   }
@@ -261,15 +276,15 @@ function tooManyReadings(): ClusterError {
   return new ClusterError('too-large', text);
 }
 
-function periodsOf(found: Found, device: string, property: string): Map<number, Summary> {
-  return take(
-    take(found, device, () => new Map()),
+function periodsOf(found: SummaryIndex, device: string, property: string): Map<number, Summary> {
+  return getOrCreate(
+    getOrCreate(found, device, () => new Map()),
     property,
     () => new Map(),
   );
 }
 
-function take<Key, Value>(map: Map<Key, Value>, key: Key, create: () => NoInfer<Value>): Value {
+function getOrCreate<Key, Value>(map: Map<Key, Value>, key: Key, create: () => NoInfer<Value>): Value {
   const value = map.get(key) ?? create();
   map.set(key, value);
   return value;

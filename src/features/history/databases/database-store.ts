@@ -17,11 +17,11 @@ import type {
   StoreRange,
   StoreSelection,
 } from '../history-store.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import { readingLimits } from '../intake/reading-limits.js';
 import { entryKinds } from '../query/questions.js';
 import { joinChanges } from './changes.js';
-import { type Ask, DatabaseReader } from './database-reader.js';
+import { type RunStatement, DatabaseReader } from './database-reader.js';
 import type { HistoryDatabase } from './history-database.js';
 import { removeTopic, writeTopic } from './queue-messages.js';
 
@@ -38,7 +38,7 @@ const catchUpMs = 2000;
 /** How long a correction waits for the queue. Longer than `catchUpMs`, because the correction fails afterwards. */
 const correctionWaitMs = 10_000;
 /** Approximate size limit of one queue message, far below the size of a batch. */
-const sentBytesMax = 65_536;
+const messageBytesMax = 65_536;
 
 /**
  * A history in the user's database. Writes and removals of devices go through the bridge's queue. Each node runs
@@ -55,12 +55,12 @@ export class DatabaseStore implements HistoryStore {
 
   async catchUp(): Promise<StoreCompleteness> {
     const { clock, bridge } = this.#parts;
-    const askedMs = Math.floor(majorityMs(clock));
+    const requestedMs = Math.floor(majorityMs(clock));
     // Messages are keyed by device, and only a removal blocks a key, so the waiting keys are the devices being removed.
     const { untilMs: sentUntilMs, waitingKeys: removed } = await bridge.awaitSent(catchUpMs);
-    const completeUntilMs = Math.max(this.#completeUntilMs, Math.min(askedMs, sentUntilMs));
+    const completeUntilMs = Math.max(this.#completeUntilMs, Math.min(requestedMs, sentUntilMs));
     this.#completeUntilMs = completeUntilMs;
-    const notes = describeLacks(await bridge.info(), sentUntilMs < Infinity);
+    const notes = describeMissing(await bridge.info(), sentUntilMs < Infinity);
     if (removed.length > 0) {
       notes.push(
         `these devices are left out, also with later reports, until their removal ends: ${listNames(removed)}`,
@@ -113,7 +113,7 @@ export class DatabaseStore implements HistoryStore {
 
   async removeRange(range: DeviceRange, cancel: CancelToken): Promise<void> {
     await this.#requireSent([range.device]);
-    while (!(await this.#ask((database) => database.removeRange(range)))) {
+    while (!(await this.#runStatement((database) => database.removeRange(range)))) {
       if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
     }
   }
@@ -125,8 +125,8 @@ export class DatabaseStore implements HistoryStore {
   async move(device: string, target: string, cancel: CancelToken): Promise<void> {
     await this.#requireSent([device, target]);
     const rename = <Row>(rows: readonly Row[]): Row[] => rows.map((row) => ({ ...row, device: target }));
-    const write = async (change: Taken): Promise<void> => {
-      const refusal = await this.#ask((database) => database.write(joinChanges([change])));
+    const write = async (change: EventRows): Promise<void> => {
+      const refusal = await this.#runStatement((database) => database.write(joinChanges([change])));
       if (refusal === undefined) return;
       throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
     };
@@ -165,10 +165,15 @@ export class DatabaseStore implements HistoryStore {
   }
 
   #read(cancel: CancelToken, promised: StoreCompleteness | undefined): DatabaseReader {
-    return new DatabaseReader(this.#ask, this.#parts.database.countsMeters, cancel, new Set(promised?.removed));
+    return new DatabaseReader(
+      this.#runStatement,
+      this.#parts.database.countsMeters,
+      cancel,
+      new Set(promised?.removed),
+    );
   }
 
-  readonly #ask: Ask = async (statement) => {
+  readonly #runStatement: RunStatement = async (statement) => {
     const { database, bridge } = this.#parts;
     try {
       await (this.#prepared ??= database.prepare());
@@ -191,7 +196,7 @@ function cutIntoMessages(points: readonly HistoryPoint[]): HistoryPoint[][] {
   const messages: HistoryPoint[][] = [];
   let bytes = Infinity;
   for (const point of points) {
-    if (bytes >= sentBytesMax) {
+    if (bytes >= messageBytesMax) {
       messages.push([]);
       bytes = 0;
     }
@@ -203,7 +208,7 @@ function cutIntoMessages(points: readonly HistoryPoint[]): HistoryPoint[][] {
   return messages;
 }
 
-function describeLacks({ name, state, trouble, counters, intake }: BridgeInfo, isBehind: boolean): string[] {
+function describeMissing({ name, state, trouble, counters, intake }: BridgeInfo, isBehind: boolean): string[] {
   const notes: string[] = [];
   if (isBehind) {
     const why = trouble === undefined ? '' : `: ${trouble}`;

@@ -2,14 +2,14 @@ import { readField } from '../../../base/errors.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { EventStream, StreamDefinition, StreamGap, StreamInfo } from '../../../state/streams/api.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import { heldTopic, readHeld } from './queue-messages.js';
 import { setStream } from './set-stream.js';
 
 /** The rows of one queue message, which all belong to one device. */
 export interface HeldChange {
   readonly device: string;
-  readonly change: Taken;
+  readonly change: EventRows;
 }
 
 /** Heap size at which `read` ends a batch. */
@@ -53,10 +53,10 @@ export class HeldChanges {
     starts: ReadonlyMap<string, number>,
     reached: Map<string, number>,
     onGap: (gap: StreamGap) => void,
-  ): AsyncGenerator<readonly Taken[]> {
+  ): AsyncGenerator<readonly EventRows[]> {
     if (starts.size === 0 || (await this.findInfo()) === undefined) return;
     const from = { sequence: Math.min(...starts.values()) };
-    const batch: Taken[] = [];
+    const batch: EventRows[] = [];
     let bytes = 0;
     for await (const { key = '', sequence, value } of (await this.#open()).read({ from, untilNow: true, onGap })) {
       if (sequence < (starts.get(key) ?? Infinity)) continue;

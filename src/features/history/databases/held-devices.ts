@@ -4,7 +4,7 @@ import { every } from '../../../base/time/every.js';
 import { within } from '../../../base/time/waiting.js';
 import type { StreamGap } from '../../../state/streams/api.js';
 import type { BridgeContext } from '../../bridges/api/bridge.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import { joinChanges } from './changes.js';
 import type { HeldChange, HeldChanges } from './held-changes.js';
 import type { HistoryDatabase } from './history-database.js';
@@ -27,8 +27,8 @@ export interface HoldingParts {
   readonly describe: (error: unknown) => string;
 }
 
-const lookMs = 2000;
-const fullText = 'is full, and has dropped its oldest reports';
+const pollIntervalMs = 2000;
+const fullCause = 'is full, and has dropped its oldest reports';
 
 /**
  * Keeps a slow removal of a device from blocking the bridge's queue. The connector creates one instance per link to the
@@ -69,7 +69,7 @@ export class HeldDevices {
    * Id of the stream at the last poll, or an empty string if it had been removed. `undefined` while no change is held.
    */
   #streamId: string | undefined;
-  #fault: string | undefined;
+  #writeError: string | undefined;
 
   /** Starts polling, which continues until the link closes. */
   constructor(
@@ -84,13 +84,13 @@ export class HeldDevices {
     this.#context = context;
     this.#log = new LimitedLog(context.logger, context.clock);
     if (context.cancel.cancelled) return;
-    context.cancel.listen(every(context.clock, lookMs, () => void this.#look()));
-    void this.#look();
+    context.cancel.listen(every(context.clock, pollIntervalMs, () => void this.#poll()));
+    void this.#poll();
   }
 
   /** Why held changes cannot be written, or `undefined` if the last poll succeeded. */
   get fault(): string | undefined {
-    return this.#fault;
+    return this.#writeError;
   }
 
   has(device: string): boolean {
@@ -151,19 +151,19 @@ export class HeldDevices {
     }
   }
 
-  async #look(): Promise<void> {
-    const ended = this.#askRemovals();
+  async #poll(): Promise<void> {
+    const ended = this.#requestRemovals();
     if (this.#isRunning) return;
     this.#isRunning = true;
     this.#writing = new Set(ended);
-    await this.#findLosses().catch((error: unknown) =>
+    await this.#reportLosses().catch((error: unknown) =>
       this.#warn('a history cannot reach the reports that wait for a removal', error),
     );
     try {
       if (ended.length > 0) await this.#release(ended);
-      this.#fault = undefined;
+      this.#writeError = undefined;
     } catch (error) {
-      this.#fault = `it cannot write the later reports of ${ended[0]}: ${this.#parts.describe(error)}`;
+      this.#writeError = `it cannot write the later reports of ${ended[0]}: ${this.#parts.describe(error)}`;
       this.#warn('a history cannot write the reports that have waited for a removal, and retries', error);
     }
     this.#writing = new Set();
@@ -180,7 +180,7 @@ export class HeldDevices {
    * Reports held changes that are no longer in the stream. Advances each `from` past them, so that they are counted
    * only once.
    */
-  async #findLosses(): Promise<void> {
+  async #reportLosses(): Promise<void> {
     const { pending, held, onLoss } = this.#parts;
     const listBefore = (first: number): [string, PendingRemoval][] =>
       [...pending.all].filter(([, { from }]) => from > 0 && from < first);
@@ -199,24 +199,24 @@ export class HeldDevices {
     pending.owner.countLost(first - Math.min(...behind.map(([, { from }]) => from)));
     for (const [, removal] of behind) removal.from = first;
     onLoss(
-      fullText,
+      fullCause,
       behind.map(([device]) => device),
     );
   }
 
   /** Requests the pending removals that are unfinished. Returns the devices for which no more rows will be deleted. */
-  #askRemovals(): string[] {
+  #requestRemovals(): string[] {
     const removals = this.#removals;
-    const asked: string[] = [];
+    const requested: string[] = [];
     const ended: string[] = [];
     for (const [device, { isSkipped }] of this.#parts.pending.all) {
       if (this.#writing.has(device)) continue;
       if (isSkipped) removals.abandon(device);
       const hasEnded = isSkipped ? removals.findBlockReason(device) === undefined : removals.isDone(device);
       if (hasEnded) ended.push(device);
-      else if (!isSkipped) asked.push(device);
+      else if (!isSkipped) requested.push(device);
     }
-    if (asked.length > 0) void removals.request(asked, 0);
+    if (requested.length > 0) void removals.request(requested, 0);
     return ended;
   }
 
@@ -246,12 +246,12 @@ export class HeldDevices {
       if (from > 0) starts.set(device, from);
     }
     const onGap = ({ reason }: StreamGap): void =>
-      onLoss(reason === 'removed' ? fullText : `has a gap (${reason})`, [...starts.keys()]);
+      onLoss(reason === 'removed' ? fullCause : `has a gap (${reason})`, [...starts.keys()]);
     for await (const changes of held.read(starts, positions, onGap)) await this.#write(changes);
   }
 
   /** Writes changes. If the database rejects them, bisects the batch to find the rejected ones, and discards those. */
-  async #write(changes: readonly Taken[]): Promise<void> {
+  async #write(changes: readonly EventRows[]): Promise<void> {
     this.#checkOpen();
     const refusal = await this.#database.write(joinChanges(changes));
     if (refusal === undefined) return;

@@ -102,7 +102,7 @@ export interface Tables {
 }
 
 /** How to reach the database of a history, and which tables to use. */
-export interface DatabasePlace {
+export interface DatabaseConfig {
   readonly clock: Clock;
   /** Resolves with the server's address and the current secrets. */
   readonly openServer: () => Promise<BridgeServer>;
@@ -111,4 +111,4 @@ export interface DatabasePlace {
 }
 
 /** Creates a `HistoryDatabase` without connecting yet. */
-export type OpenDatabase = (place: DatabasePlace) => HistoryDatabase;
+export type OpenDatabase = (config: DatabaseConfig) => HistoryDatabase;

@@ -3,7 +3,7 @@ import { textToBytes } from '../../../base/text.js';
 import { within } from '../../../base/time/waiting.js';
 import { type HttpResponse, HttpClient } from '../../../io/http-client/http-client.js';
 import { firstHost, type Refusal, toError, toRefusal } from '../../bridges/api/feature-bridge.js';
-import type { DatabasePlace } from './history-database.js';
+import type { DatabaseConfig } from './history-database.js';
 
 /** The settings that differ between the databases with an HTTP API. */
 export interface HttpDialect {
@@ -18,7 +18,7 @@ export interface DatabaseRequest {
   readonly parameters: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array;
   readonly contentType?: string;
-  /** @defaultValue `DatabasePlace.timeoutMs` */
+  /** @defaultValue `DatabaseConfig.timeoutMs` */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -27,30 +27,30 @@ export interface DatabaseRequest {
  * the path prefix of a proxy.
  */
 export class HttpDatabase {
-  readonly #place: DatabasePlace;
+  readonly #config: DatabaseConfig;
   readonly #dialect: HttpDialect;
   readonly #client = new HttpClient({ answerBytesMax: 64 * 1024 * 1024, resends: true });
 
-  constructor(place: DatabasePlace, dialect: HttpDialect) {
-    this.#place = place;
+  constructor(config: DatabaseConfig, dialect: HttpDialect) {
+    this.#config = config;
     this.#dialect = dialect;
   }
 
   /** Resolves with the response body. Rejects for a status of 300 or above. */
   async request(request: DatabaseRequest): Promise<string> {
-    const answer = await this.#post(request);
-    if (answer.status >= 300) throw toError(answer, this.#place.clock.wallMs());
-    return answer.text;
+    const response = await this.#post(request);
+    if (response.status >= 300) throw toError(response, this.#config.clock.wallMs());
+    return response.text;
   }
 
   /** Sends rows, with the result that `HistoryDatabase.write` specifies. */
   async insert(request: DatabaseRequest): Promise<Refusal | undefined> {
-    const answer = await this.#post(request);
-    if (answer.status < 300) return undefined;
-    const wallMs = this.#place.clock.wallMs();
-    const refusal = toRefusal(answer, wallMs);
+    const response = await this.#post(request);
+    if (response.status < 300) return undefined;
+    const wallMs = this.#config.clock.wallMs();
+    const refusal = toRefusal(response, wallMs);
     // All rows have the same form, so an unclear error is unlikely to be caused by one of them.
-    if (refusal.kind === 'unclear') throw toError(answer, wallMs);
+    if (refusal.kind === 'unclear') throw toError(response, wallMs);
     return refusal;
   }
 
@@ -63,9 +63,9 @@ export class HttpDatabase {
     parameters,
     body,
     contentType = 'text/plain; charset=utf-8',
-    timeoutMs = this.#place.timeoutMs,
+    timeoutMs = this.#config.timeoutMs,
   }: DatabaseRequest): Promise<HttpResponse> {
-    const { clock, openServer } = this.#place;
+    const { clock, openServer } = this.#config;
     const { ports, parameter } = this.#dialect;
     const server = await openServer();
     const { tls, username, password } = server;
@@ -76,7 +76,7 @@ export class HttpDatabase {
     const basic = `Basic ${bytesToBase64(textToBytes(`${username}:${password ?? ''}`))}`;
     const authorization = username === undefined ? password && `Token ${password}` : basic;
     const abort = new AbortController();
-    const answer = this.#client.request({
+    const response = this.#client.request({
       ...firstHost(server, ports[tls === undefined ? 0 : 1]),
       tls,
       method: 'POST',
@@ -85,7 +85,7 @@ export class HttpDatabase {
       body,
       signal: abort.signal,
     });
-    return within(clock, timeoutMs, answer, 'the database gave no answer').catch((error: unknown) => {
+    return within(clock, timeoutMs, response, 'the database gave no answer').catch((error: unknown) => {
       abort.abort();
       throw error;
     });

@@ -5,7 +5,7 @@ import type { HistoryEntry } from '../api.js';
 import type { DeviceRange } from '../history-store.js';
 import type {
   Changes,
-  DatabasePlace,
+  DatabaseConfig,
   EntryFilter,
   HistoryDatabase,
   Reading,
@@ -36,16 +36,16 @@ export class InfluxDb implements HistoryDatabase {
   readonly devicesPerRemovalMax = 100;
   readonly #http: HttpDatabase;
   readonly #tables: Tables;
-  readonly #place: DatabasePlace;
+  readonly #config: DatabaseConfig;
   /** Writes in flight. Expiry waits for them. */
   readonly #writes = new Set<Promise<unknown>>();
   /** The latest expiry, for which writes wait. Never rejects. */
   #expiry: Promise<unknown> = Promise.resolve();
 
-  constructor(place: DatabasePlace) {
-    this.#place = place;
-    this.#http = new HttpDatabase(place, { ports: [8086, 8086], parameter: 'db' });
-    this.#tables = place.tables;
+  constructor(config: DatabaseConfig) {
+    this.#config = config;
+    this.#http = new HttpDatabase(config, { ports: [8086, 8086], parameter: 'db' });
+    this.#tables = config.tables;
   }
 
   /** Only checks the login and the database, because a measurement is created by its first point. */
@@ -83,7 +83,7 @@ export class InfluxDb implements HistoryDatabase {
    * point until the next one arrives.
    */
   expire(beforeMs: number): Promise<void> {
-    const { clock, timeoutMs } = this.#place;
+    const { clock, timeoutMs } = this.#config;
     const deleted = Promise.allSettled(this.#writes).then(() => this.#delete(`time < ${beforeMs}ms`));
     this.#expiry = endsInTime(clock, timeoutMs / 3, Promise.allSettled([deleted]));
     return deleted;
@@ -135,7 +135,7 @@ export class InfluxDb implements HistoryDatabase {
 
   async readEntries(filter: EntryFilter): Promise<readonly Row[]> {
     const { devices, kinds, name, limit } = filter;
-    const conditions = [isIn(filter), oneOf('kind', kinds)];
+    const conditions = [timeCondition(filter), oneOf('kind', kinds)];
     if (devices !== undefined) {
       conditions.push(
         oneOf(
@@ -163,11 +163,11 @@ export class InfluxDb implements HistoryDatabase {
   async #select(q: string, timeoutMs?: number): Promise<readonly Row[]> {
     const body = new URLSearchParams({ q }).toString();
     const contentType = 'application/x-www-form-urlencoded';
-    const answer: unknown = JSON.parse(
+    const response: unknown = JSON.parse(
       await this.#http.request({ path: '/query', parameters: { epoch: 'ms' }, body, contentType, timeoutMs }),
     );
-    const [result] = listOf(answer, 'results');
-    const error = readField(answer, 'error') ?? readField(result, 'error');
+    const [result] = listOf(response, 'results');
+    const error = readField(response, 'error') ?? readField(result, 'error');
     if (typeof error === 'string') throw new ClusterError('unavailable', error);
     const series = listOf(result, 'series');
     if ([result, ...series].some((part) => readField(part, 'partial') === true)) {
@@ -236,15 +236,15 @@ function toField(escaped: string): string {
 
 function selectReadings(filter: Omit<ReadingFilter, 'limit'>): string {
   const paths = filter.properties?.map((path) => toPattern(path)).join('|');
-  return `${isIn(filter)} AND ${oneOf('device', filter.devices)}${paths === undefined ? '' : ` AND property =~ /^(${paths})([.]|$)/`}`;
+  return `${timeCondition(filter)} AND ${oneOf('device', filter.devices)}${paths === undefined ? '' : ` AND property =~ /^(${paths})([.]|$)/`}`;
 }
 
-function isIn({ fromMs, toMs }: Omit<Window, 'limit'>): string {
+function timeCondition({ fromMs, toMs }: Omit<Window, 'limit'>): string {
   return `time >= ${fromMs}ms AND time < ${toMs}ms`;
 }
 
-function oneOf(tag: string, texts: readonly string[]): string {
-  return `(${texts.map((text) => `"${tag}" = '${escapeTag(text).replaceAll("'", String.raw`\'`)}'`).join(' OR ')})`;
+function oneOf(tag: string, values: readonly string[]): string {
+  return `(${values.map((text) => `"${tag}" = '${escapeTag(text).replaceAll("'", String.raw`\'`)}'`).join(' OR ')})`;
 }
 
 function toPattern(text: string): string {

@@ -1,6 +1,6 @@
 import { must } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
-import type { EndState, EndStateOwner } from '../../bridges/api/feature-bridge.js';
+import type { ConnectorState, ConnectorStateOwner } from '../../bridges/api/feature-bridge.js';
 import { removeTopic } from './queue-messages.js';
 
 /** A removal of a device that has left the queue before it finished. */
@@ -32,11 +32,11 @@ export interface PendingParts {
  * The pending removals of a history. Its bridge stores them with the position of the queue; see
  * docs/reference/formats.md.
  */
-export class PendingRemovals implements EndState {
+export class PendingRemovals implements ConnectorState {
   /** Pending removals by device, oldest first. */
   readonly all = new Map<string, PendingRemoval>();
   readonly #parts: PendingParts;
-  #owner: EndStateOwner | undefined;
+  #owner: ConnectorStateOwner | undefined;
 
   constructor(parts: PendingParts) {
     this.#parts = parts;
@@ -46,11 +46,11 @@ export class PendingRemovals implements EndState {
     return [...this.all.keys()];
   }
 
-  get owner(): EndStateOwner {
+  get owner(): ConnectorStateOwner {
     return must(this.#owner, 'the part of a bridge that has a link');
   }
 
-  load(stored: unknown, owner: EndStateOwner, isOutdated: boolean): void {
+  load(stored: unknown, owner: ConnectorStateOwner, isOutdated: boolean): void {
     const list = stored ?? [];
     if (!Array.isArray(list) || !list.every(isStoredRemoval)) {
       throw new ClusterError(
@@ -61,8 +61,8 @@ export class PendingRemovals implements EndState {
     this.#owner = owner;
     this.all.clear();
     for (const [device, from, isSkipped] of list) this.all.set(device, { from, isSkipped: isSkipped || isOutdated });
-    const givenUp = isOutdated ? list.flatMap(([device, , isSkipped]) => (isSkipped ? [] : [device])) : [];
-    if (givenUp.length > 0) this.#parts.onOutdated(givenUp);
+    const abandoned = isOutdated ? list.flatMap(([device, , isSkipped]) => (isSkipped ? [] : [device])) : [];
+    if (abandoned.length > 0) this.#parts.onOutdated(abandoned);
   }
 
   toStored(): readonly StoredRemoval[] | undefined {

@@ -67,7 +67,7 @@ const lockLimit = (timeoutMs: number): string =>
 /** Initial and maximum number of rows that one statement deletes. */
 const stepRows = { first: 1000, most: 50_000 };
 /** SQLSTATE codes that blame a row: an invalid value, a violated constraint, or a key too long for its index. */
-const rowStates = /^(?:2[23]...|54000)$/;
+const rowErrorStates = /^(?:2[23]...|54000)$/;
 
 /**
  * Stores a history in two tables of PostgreSQL or TimescaleDB. Writes are upserts, so they can be repeated. Removals
@@ -119,21 +119,21 @@ class Postgresql implements HistoryDatabase {
     } catch (error) {
       // A missing partition is not an error of one row: if the user has partitioned the table, it may affect all new
       // rows.
-      const isRow =
-        rowStates.test(String(readField(error, 'code'))) && readField(error, 'routine') !== 'ExecFindPartition';
-      if (!isRow) throw error;
+      const isRowError =
+        rowErrorStates.test(String(readField(error, 'code'))) && readField(error, 'routine') !== 'ExecFindPartition';
+      if (!isRowError) throw error;
       return { kind: 'refused', reason: errorText(error) };
     }
   }
 
   async remove(devices: readonly string[]): Promise<readonly string[]> {
-    const left: string[] = [];
+    const remaining: string[] = [];
     for (const device of devices) {
       const step = (table: string): Promise<boolean> =>
         this.#removeStep(table, { where: 'device = $1', values: [escapeText(device)] });
-      if (!(await step(this.#readings)) || !(await step(this.#entries))) left.push(device);
+      if (!(await step(this.#readings)) || !(await step(this.#entries))) remaining.push(device);
     }
-    return left;
+    return remaining;
   }
 
   removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
@@ -203,12 +203,12 @@ class Postgresql implements HistoryDatabase {
       ([end, found]) =>
         `LEFT JOIN LATERAL (SELECT ${found} FROM ${this.#readings} WHERE device = g.device AND time = g.${end}_time AND property = g.property LIMIT 1) at_${end} ON true`,
     );
-    const answer = [
+    const resultColumns = [
       `device, property, period, readings, numbers, low, high, total${needsIncrease ? ', increase' : ''}`,
       ...['first', 'last'].map((end) => `${ms.replace('time', `${end}_time`)} AS ${end}_ms`),
       ...lookups.map(([end]) => `at_${end}.*`),
     ];
-    return this.#run(`SELECT ${answer.join()} FROM (${groups}) g ${joins.join(' ')}`, ...values);
+    return this.#run(`SELECT ${resultColumns.join()} FROM (${groups}) g ${joins.join(' ')}`, ...values);
   }
 
   readReadings(filter: ReadingFilter): Promise<readonly Row[]> {
@@ -302,8 +302,8 @@ class Postgresql implements HistoryDatabase {
     if (entries.length > 0) {
       const rows = entries.map(({ device, timeMs, kind, name, value }) => {
         const json = JSON.stringify(value);
-        const texts = { device: escapeText(device), name: escapeText(name), value: escapeText(json) };
-        return { time: timeToText(timeMs), kind, digest: digestOf(json), ...texts };
+        const strings = { device: escapeText(device), name: escapeText(name), value: escapeText(json) };
+        return { time: timeToText(timeMs), kind, digest: digestOf(json), ...strings };
       });
       const given =
         'json_to_recordset($1) AS given(time timestamptz, device text, kind text, name text, digest bigint, value text)';
@@ -335,15 +335,15 @@ class Conditions {
   /**
    * Uses `=` for a single value, because only then does the planner see that an index returns the rows in time order.
    */
-  oneOf(column: string, texts: readonly string[]): this {
-    const [only] = texts;
-    if (texts.length > 1 || only === undefined) return this.any(`${column} =`, texts);
+  oneOf(column: string, strings: readonly string[]): this {
+    const [only] = strings;
+    if (strings.length > 1 || only === undefined) return this.any(`${column} =`, strings);
     this.where += ` AND ${column} = $${this.values.push(escapeText(only))}`;
     return this;
   }
 
-  any(comparison: string, texts: readonly string[]): this {
-    this.where += ` AND ${comparison} ANY ($${this.values.push(toArray(texts))}::text[])`;
+  any(comparison: string, strings: readonly string[]): this {
+    this.where += ` AND ${comparison} ANY ($${this.values.push(toArray(strings))}::text[])`;
     return this;
   }
 }
@@ -354,6 +354,6 @@ function selectReadings(filter: Omit<ReadingFilter, 'limit'>): Conditions {
   return starts === undefined ? conditions : conditions.any("(property || '.') ^@", starts);
 }
 
-function toArray(texts: readonly string[]): string {
-  return `{${texts.map((text) => `"${escapeText(text).replaceAll(/["\\]/g, String.raw`\$&`)}"`).join()}}`;
+function toArray(strings: readonly string[]): string {
+  return `{${strings.map((text) => `"${escapeText(text).replaceAll(/["\\]/g, String.raw`\$&`)}"`).join()}}`;
 }

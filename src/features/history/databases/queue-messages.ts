@@ -7,7 +7,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { hasFields } from '../../../base/value-paths.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
-import type { RecordedEvent, Taken } from '../intake/history-intake.js';
+import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
 import { findStorable, isStorablePath, isStorableTime } from '../intake/reading-limits.js';
 import { findMeaning } from '../intake/topic-meaning.js';
 import { entryKinds } from '../query/questions.js';
@@ -37,13 +37,13 @@ const topicsMax = 100_000;
 /** Reads a value on `collectedTopic`. Throws `invalid-value`. */
 export function readCollected(given: unknown): RecordedEvent {
   const [topic, value, timeMs] = ['topic', 'value', 'timeMs'].map((name) => readField(given, name));
-  return typeof topic === 'string' && typeof timeMs === 'number' ? { topic, value, timeMs } : refuse();
+  return typeof topic === 'string' && typeof timeMs === 'number' ? { topic, value, timeMs } : throwInvalid();
 }
 
 /** Reads a value on `heldTopic`. Throws `invalid-value`. */
-export function readHeld(given: unknown): Taken {
+export function readHeld(given: unknown): EventRows {
   const [points, entries] = ['points', 'entries'].map((name) => readField(given, name));
-  if (!Array.isArray(points) || !Array.isArray(entries)) return refuse();
+  if (!Array.isArray(points) || !Array.isArray(entries)) return throwInvalid();
   return { points: points.map((point) => readPoint(point)), entries: entries.map((entry) => readEntry(entry)) };
 }
 
@@ -52,10 +52,10 @@ export function readHeld(given: unknown): Taken {
  * `invalid-value`, because a program can send anything to a bridge.
  */
 export function findSentChange(topic: string, value: unknown): Change | undefined {
-  if (topic === removeTopic) return { removed: findName(value) ?? refuse() };
+  if (topic === removeTopic) return { removed: findName(value) ?? throwInvalid() };
   if (topic === heldTopic) return readHeld(value);
   if (topic !== writeTopic) return undefined;
-  return { points: Array.isArray(value) ? value.map((point) => readPoint(point)) : refuse(), entries: [] };
+  return { points: Array.isArray(value) ? value.map((point) => readPoint(point)) : throwInvalid(), entries: [] };
 }
 
 /**
@@ -83,10 +83,10 @@ export function createKeyReader(): (event: { readonly topic: string; readonly va
 function readPoint(point: unknown): HistoryPoint {
   const [device, timeMs, properties] = ['device', 'timeMs', 'properties'].map((name) => readField(point, name));
   if (typeof device !== 'string' || typeof timeMs !== 'number' || !isStorableTime(timeMs) || !hasFields(properties)) {
-    return refuse();
+    return throwInvalid();
   }
   const pairs = Object.entries(properties).map(
-    ([path, value]) => [isStorablePath(path) ? path : refuse(), readValue(value)] as const,
+    ([path, value]) => [isStorablePath(path) ? path : throwInvalid(), readValue(value)] as const,
   );
   return { device, timeMs, properties: Object.fromEntries(pairs) };
 }
@@ -94,18 +94,18 @@ function readPoint(point: unknown): HistoryPoint {
 function readEntry(entry: unknown): HistoryEntry {
   const [device, timeMs, name] = ['device', 'timeMs', 'name'].map((field) => readField(entry, field));
   if (typeof device !== 'string' || typeof timeMs !== 'number' || !isStorableTime(timeMs) || typeof name !== 'string') {
-    return refuse();
+    return throwInvalid();
   }
-  const kind = entryKinds.find((one) => one === readField(entry, 'kind')) ?? refuse();
+  const kind = entryKinds.find((one) => one === readField(entry, 'kind')) ?? throwInvalid();
   return { device, timeMs, kind, name, value: readField(entry, 'value') ?? null };
 }
 
 function readValue(value: unknown): HistoryValue {
   const isSingle =
     typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean' || typeof value === 'bigint';
-  return (isSingle ? findStorable(value) : undefined) ?? refuse();
+  return (isSingle ? findStorable(value) : undefined) ?? throwInvalid();
 }
 
-function refuse(): never {
+function throwInvalid(): never {
   throw new ClusterError('invalid-value', 'the message is not a change of a history');
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Window } from './history-database.js';
 
-const rowsAtOnce = 2048;
+const batchRowsMax = 2048;
 /** Maximum number of rows with the same timestamp, which must fit into one batch. */
 const sameTimeMax = 100_000;
 
@@ -12,7 +12,7 @@ const sameTimeMax = 100_000;
 export async function* readByTime<Item extends { readonly timeMs: number }>(
   range: Omit<Window, 'limit'>,
   read: (window: Window) => Promise<readonly Item[]>,
-  limit: number = rowsAtOnce,
+  limit: number = batchRowsMax,
 ): AsyncIterable<readonly Item[]> {
   for (let { fromMs } = range, spanMs = Infinity; fromMs < range.toMs;) {
     const toMs = Math.min(range.toMs, fromMs + spanMs);

@@ -21,13 +21,13 @@ interface Removal {
 }
 
 /** Maximum number of concurrent delete steps. With expiry and writes, that makes the four connections to PostgreSQL. */
-const stepsAtOnce = 2;
-const pauses = { backoffMs: 1000, backoffMaxMs: 30_000 };
+const concurrentStepsMax = 2;
+const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
 /**
  * A removal that is not requested for this long is dropped. The queue and the pending removals repeat their requests
  * every two seconds.
  */
-const unaskedMsMax = 60_000;
+const unrequestedMsMax = 60_000;
 /** Duration after which a removal is logged as slow. */
 const slowMs = 10_000;
 
@@ -63,8 +63,8 @@ export class Removals {
   /** Describes a removal whose last step failed. One that is merely slow is not an error. */
   findError(): string | undefined {
     for (const device of this.#all.keys()) {
-      const fault = this.#find(device)?.fault;
-      if (fault !== undefined) return `it cannot remove ${device}: ${fault}`;
+      const errorMessage = this.#find(device)?.fault;
+      if (errorMessage !== undefined) return `it cannot remove ${device}: ${errorMessage}`;
     }
     return undefined;
   }
@@ -123,13 +123,13 @@ export class Removals {
   #find(device: string): Removal | undefined {
     const removal = this.#all.get(device);
     if (removal === undefined || removal.stage === 'running') return removal;
-    if (this.#context.clock.now() - removal.askedMs <= unaskedMsMax) return removal;
+    if (this.#context.clock.now() - removal.askedMs <= unrequestedMsMax) return removal;
     this.#all.delete(device);
     return undefined;
   }
 
   #run(): void {
-    while (this.#steps < stepsAtOnce && !this.#context.cancel.cancelled) {
+    while (this.#steps < concurrentStepsMax && !this.#context.cancel.cancelled) {
       const group = this.#takeDue();
       if (group.size === 0) return;
       void this.#step(group);
@@ -152,20 +152,20 @@ export class Removals {
     const devices = [...group.keys()];
     this.#steps += 1;
     for (const removal of group.values()) removal.stage = 'running';
-    let left = new Set(devices);
-    let fault: string | undefined;
+    let remaining = new Set(devices);
+    let errorMessage: string | undefined;
     try {
-      left = new Set(await this.#database.remove(devices));
+      remaining = new Set(await this.#database.remove(devices));
     } catch (error) {
       if (cancel.cancelled) return;
-      fault = this.#describe(error);
-      this.#log.warn('a history cannot remove a device, and retries', { device: devices[0], error: fault });
+      errorMessage = this.#describe(error);
+      this.#log.warn('a history cannot remove a device, and retries', { device: devices[0], error: errorMessage });
     }
     for (const [device, removal] of group) {
-      removal.stage = left.has(device) ? 'waiting' : 'done';
-      removal.fault = fault;
-      if (fault !== undefined) removal.dueMs = clock.now() + retryDelayMs(pauses, removal.failures);
-      removal.failures = fault === undefined ? 0 : removal.failures + 1;
+      removal.stage = remaining.has(device) ? 'waiting' : 'done';
+      removal.fault = errorMessage;
+      if (errorMessage !== undefined) removal.dueMs = clock.now() + retryDelayMs(backoff, removal.failures);
+      removal.failures = errorMessage === undefined ? 0 : removal.failures + 1;
       this.#all.delete(device);
       this.#all.set(device, removal);
     }

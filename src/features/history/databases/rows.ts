@@ -27,14 +27,14 @@ export function escapeText(text: string, unsafe = /[\0␛]/g): string {
 
 /** Reads a string cell, and reverses `escapeText`. */
 export function readText(cell: unknown): string {
-  if (typeof cell !== 'string') return refuse('text');
+  if (typeof cell !== 'string') return throwMalformed('text');
   return cell.replaceAll(/␛([\da-f]{4})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
 /** Reads a numeric cell. Some databases return 64-bit integers as strings. */
 export function readNumber(cell: unknown): number {
   const number = typeof cell === 'number' || typeof cell === 'string' ? Number(cell) : Number.NaN;
-  return Number.isFinite(number) ? number : refuse('number');
+  return Number.isFinite(number) ? number : throwMalformed('number');
 }
 
 /**
@@ -56,7 +56,7 @@ export function rowToEntry(row: Row, kinds: readonly HistoryEntryKind[]): Histor
   return {
     device: readText(row['device']),
     timeMs: readNumber(row['ms']),
-    kind: kinds.find((kind) => kind === row['kind']) ?? refuse('kind of entry'),
+    kind: kinds.find((kind) => kind === row['kind']) ?? throwMalformed('kind of entry'),
     name: readText(row['name']),
     value: JSON.parse(readText(row['value'])),
   };
@@ -101,9 +101,9 @@ function readValue(row: Row, prefix: string): HistoryValue {
   if (type === 'boolean') return readNumber(row[`${prefix}number`]) !== 0;
   const text = readText(row[`${prefix}text`]);
   if (type === 'text') return text;
-  return type === 'integer' && /^-?\d{1,20}$/.test(text) ? BigInt(text) : refuse('type of reading');
+  return type === 'integer' && /^-?\d{1,20}$/.test(text) ? BigInt(text) : throwMalformed('type of reading');
 }
 
-function refuse(what: string): never {
+function throwMalformed(what: string): never {
   throw new ClusterError('invalid-value', `a row lacks its ${what}: has another program written to the table?`);
 }

@@ -23,15 +23,15 @@ import { OwnTimes } from '../intake/own-times.js';
 import type { RunningStore, StoreContext } from '../running-store.js';
 import type { Change } from './changes.js';
 import { collectEdges, stopCollectingEdges } from './collect-edges.js';
-import { createDatabaseEnd, type DatabaseEndOptions, type LinkRemovals } from './database-end.js';
+import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-end.js';
 import { DatabaseStore } from './database-store.js';
 import { HeldChanges } from './held-changes.js';
-import type { DatabasePlace, OpenDatabase } from './history-database.js';
-import { leftBridgesOf } from './left-bridges.js';
+import type { DatabaseConfig, OpenDatabase } from './history-database.js';
+import { replacedBridgesOf } from './left-bridges.js';
 import type { DatabaseSettings } from './options.js';
 import { type PendingParts, PendingRemovals } from './pending-removals.js';
 import { collectedTopic, createKeyReader, findSentChange, readCollected } from './queue-messages.js';
-import { findStoredKeeping } from '../stored-keeping.js';
+import { findStoredRetention } from '../stored-keeping.js';
 
 const http = { schemes: ['http'], tlsSchemes: ['https'] };
 
@@ -46,19 +46,19 @@ export const systems = {
     ...http,
     load: async (): Promise<OpenDatabase> => {
       const { ClickHouse } = await import('./clickhouse.js');
-      return (place) => new ClickHouse(place);
+      return (config) => new ClickHouse(config);
     },
   },
   influxdb: {
     ...http,
     load: async (): Promise<OpenDatabase> => {
       const { InfluxDb } = await import('./influxdb.js');
-      return (place) => new InfluxDb(place);
+      return (config) => new InfluxDb(config);
     },
   },
 };
 
-type Hooks = Omit<DatabaseEndOptions, 'tables' | 'timeoutMs'>;
+type Hooks = Omit<DatabaseConnectorOptions, 'tables' | 'timeoutMs'>;
 
 /** Validates the `database` field as its bridge would, without connecting. Rejects with `invalid-options`. */
 export async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {
@@ -91,29 +91,29 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   let started: FeatureBridge | undefined;
   const describe = (error: unknown): string => started?.describe(error) ?? 'the database has failed';
   const mayHold = (): boolean => started?.hasEarlierRelease() === false && !pending.owner.canMerge;
-  const findKeepMs = (): number => findStoredKeeping(host, context).keepMs;
+  const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
   const bridge = await runFeatureBridge(host, { ...toPlan(context, hooks), endState: pending });
   started = bridge;
   // If the rest of the start fails, the bridge keeps queueing reports until the next attempt replaces it.
-  leftBridgesOf(host).set(name, bridge);
+  replacedBridgesOf(host).set(name, bridge);
   await stopInbox(host, name);
   const stopConsumer = await collectEdges(host, {
     history: name,
     topics: historyTopics(context),
     send: (event) => bridge.send(collectedTopic, event),
   });
-  leftBridgesOf(host).delete(name);
-  const database = open({ ...toPlace(context), clock, openServer: () => bridge.openServer() });
+  replacedBridgesOf(host).delete(name);
+  const database = open({ ...toConfig(context), clock, openServer: () => bridge.openServer() });
   return {
     store: new DatabaseStore({ clock, bridge, database, keepMs: settings.keepMs }),
     trouble: () => {
-      const words = bridge.findWriteError();
-      if (words !== undefined) return `it cannot write, so its messages wait in its queue: ${words}`;
+      const problem = bridge.findWriteError();
+      if (problem !== undefined) return `it cannot write, so its messages wait in its queue: ${problem}`;
       const skip = `scalebus bridge skip ${name}.history discards the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
-        const fault = link.removals.findError();
-        if (fault !== undefined) return `${fault}. It retries, and records the other devices. ${skip}`;
+        const errorMessage = link.removals.findError();
+        if (errorMessage !== undefined) return `${errorMessage}. It retries, and records the other devices. ${skip}`;
         if (link.held.fault !== undefined) return `${link.held.fault}. It retries, and records the other devices`;
       }
       return expiryError === undefined ? undefined : `it cannot delete old rows: ${bridge.describe(expiryError)}`;
@@ -121,7 +121,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
     stop: async (reason) => {
       await Promise.all([stopConsumer(), database.close()]);
       // When the node stops, it stops its bridges itself, after everything that may publish.
-      if (reason === 'replaced') leftBridgesOf(host).set(name, bridge);
+      if (reason === 'replaced') replacedBridgesOf(host).set(name, bridge);
       if (reason !== 'removed') return;
       await bridge.stop(true);
       await stopCollectingEdges(host, name);
@@ -133,13 +133,13 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
 function createLossReports(host: FeatureHost, history: string): Pick<Hooks & PendingParts, 'onLoss' | 'onOutdated'> {
   const { logger, clock } = host.parts;
   const log = new LimitedLog(logger, clock);
-  const concerns = healthOf(host);
+  const health = healthOf(host);
   return {
     onLoss: (cause, devices) => {
       const message = `The stream history.${history}.held ${cause}. These devices may lack reports: ${listNames(devices)}`;
       log.warn('a history has lost reports that have waited for a removal', { history, reason: message });
       const remedy = 'Let the database finish the removals, or raise database.queue.bytes. Do not remove that stream.';
-      concerns.raise({
+      health.raise({
         kind: 'lost',
         subject: `later reports of removed devices in history ${history}`,
         message,
@@ -154,7 +154,7 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
       );
       const message = `Removals are given up, because an earlier release has written rows meanwhile. The old rows of these devices stay: ${listNames(devices)}`;
       const remedy = 'Remove these devices from the history again. That also deletes their later rows.';
-      concerns.raise({ kind: 'lost', subject: `removals from history ${history}`, message, remedy });
+      health.raise({ kind: 'lost', subject: `removals from history ${history}`, message, remedy });
     },
   };
 }
@@ -174,7 +174,7 @@ function settingsOf({ database }: HistoryDefinition): DatabaseSettings {
   return must(database, 'the database of a history');
 }
 
-function toPlace(definition: HistoryDefinition): Pick<DatabasePlace, 'tables' | 'timeoutMs'> {
+function toConfig(definition: HistoryDefinition): Pick<DatabaseConfig, 'tables' | 'timeoutMs'> {
   const { table = `history_${definition.name}`, sendTimeoutMs } = settingsOf(definition);
   return { tables: { readings: `${table}_readings`, entries: `${table}_entries` }, timeoutMs: sendTimeoutMs };
 }
@@ -184,8 +184,8 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
   const { type } = settingsOf(definition);
   const system = systems[type];
   const { fields, texts, keepsPlaceholders = false, warn } = must(definition.document, 'the document of a history');
-  const options = (): DatabaseEndOptions => ({
-    ...toPlace(definition),
+  const options = (): DatabaseConnectorOptions => ({
+    ...toConfig(definition),
     ...must(hooks, 'the hooks of a history that runs'),
   });
   // `keyOf` overrides this key. It stays because a queued record identifies its forward by these fields, and an earlier
@@ -203,6 +203,6 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     keepsPlaceholders,
     warn,
     keyOf: createKeyReader(),
-    connectors: { [type]: { ...system, load: async () => createDatabaseEnd(await system.load(), options) } },
+    connectors: { [type]: { ...system, load: async () => createDatabaseConnector(await system.load(), options) } },
   };
 }

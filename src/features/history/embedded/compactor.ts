@@ -7,7 +7,7 @@ import { createSharedYield } from '../../../base/time/turns.js';
 import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
-import { Failures } from './failures.js';
+import { FailureTracker } from './failures.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
 import type { LeaderParts } from './leader-parts.js';
 import { Ledger, type Work } from './ledger.js';
@@ -18,7 +18,7 @@ import {
   dayOf,
   gapOfNames,
   type HistoryGap,
-  type InboxPlace,
+  type InboxPosition,
   isGapOfNames,
   joinGaps,
   type Manifest,
@@ -26,7 +26,14 @@ import {
   type Table,
   tablesToRuns,
 } from './machine/manifest.js';
-import { findNeededBytes, firstKeptDay, isOutdated, type Job, type Keeping, planJob } from './machine/plan-job.js';
+import {
+  findNeededBytes,
+  firstRetainedDay,
+  isOutdated,
+  type Job,
+  type HistoryRetention,
+  planJob,
+} from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
 import { checkGoneDays, DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
 import { HeadroomGuard } from './headroom-guard.js';
@@ -66,7 +73,7 @@ export class Compactor {
   readonly #pages: PageStore;
   readonly #headroom: HeadroomGuard;
   /** Bytes to claim on the next attempt of a job that ran out of space halfway, keyed by the job's first table. */
-  readonly #largerNeeds = new WeakMap<Table, number>();
+  readonly #retryClaimBytes = new WeakMap<Table, number>();
   /**
    * Cached dry runs of settling an outdated day, keyed by the job's first table: the bytes that it writes, and the
    * number of tables that were measured.
@@ -81,7 +88,9 @@ export class Compactor {
    * The buffer that is being flushed, and the inbox position that it reaches. `keptDay` is the first retained day at
    * the time of freezing, or `undefined` if the inbox had not been read by then.
    */
-  #frozen: { readonly data: FreshData; readonly place: InboxPlace; readonly keptDay: number | undefined } | undefined;
+  #frozen:
+    | { readonly data: FreshData; readonly place: InboxPosition; readonly keptDay: number | undefined }
+    | undefined;
   /**
    * The `keptDay` of the last flush. While it is still the first retained day, all readings that arrived while their
    * day was retained are in tables.
@@ -94,11 +103,11 @@ export class Compactor {
   /** True during a rewrite. No flush or job starts meanwhile. */
   #isRewriting = false;
   /** The revision of `devices` that the last flush stored. */
-  #storedDevices = 0;
+  #storedDevicesRevision = 0;
   /** Rebuilds the device list. Set from the loss of the list until the rebuilt one is committed. */
   #search: DeviceSearch | undefined;
-  readonly #flushFailures: Failures;
-  readonly #jobFailures: Failures;
+  readonly #flushFailures: FailureTracker;
+  readonly #jobFailures: FailureTracker;
   /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
   urgency = 0;
   /** Inbox sequence up to which a full compaction is still due, after its caller was refused for lack of space. */
@@ -116,8 +125,8 @@ export class Compactor {
     this.#end = end;
     this.#onReplaced = onReplaced;
     this.#yield = createSharedYield(parts.clock, sliceMs);
-    this.#flushFailures = new Failures(parts, 'compaction');
-    this.#jobFailures = new Failures(parts, 'merging and erasure');
+    this.#flushFailures = new FailureTracker(parts, 'compaction');
+    this.#jobFailures = new FailureTracker(parts, 'merging and erasure');
     this.#headroom = new HeadroomGuard(parts, async () => {
       const { hasReplacedPages } = ledger;
       await ledger.trim(true);
@@ -130,7 +139,8 @@ export class Compactor {
       onReplaced,
       cacheBytes: parts.sizes.cacheBytes,
       onRead: (bytes) => parts.metrics.readBytes.add(bytes),
-      onLost: (gap, why, { space }) => this.reportLoss(space === 'names' ? gapOfNames(ledger.manifest) : gap, why),
+      onLost: (gap, reason, { space }) =>
+        this.reportLoss(space === 'names' ? gapOfNames(ledger.manifest) : gap, reason),
     });
     end.listen(() => {
       this.#flushFailures.clear();
@@ -179,23 +189,23 @@ export class Compactor {
 
   /** True while the expiry of old days must wait for a flush of their late readings. */
   get holdsExpiry(): boolean {
-    const keptDay = this.#keptDay;
-    if (keptDay === undefined || keptDay === this.#flushedForDay) return false;
+    const retainedDay = this.#retainedDay;
+    if (retainedDay === undefined || retainedDay === this.#flushedForDay) return false;
     const { manifest, fresh } = this.view();
-    return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, keptDay));
+    return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, retainedDay));
   }
 
   /**
    * The retention that compaction applies. It includes any grace period, unless work waits for space because the disk
    * of any replica is short.
    */
-  get #keeping(): Keeping {
+  get #retention(): HistoryRetention {
     const isShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
     return (isShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
   }
 
-  get #keptDay(): number | undefined {
-    return this.hasReadInbox ? firstKeptDay(cautiousMs(this.#parts.clock), this.#keeping.keepMs) : undefined;
+  get #retainedDay(): number | undefined {
+    return this.hasReadInbox ? firstRetainedDay(cautiousMs(this.#parts.clock), this.#retention.keepMs) : undefined;
   }
 
   /**
@@ -204,7 +214,7 @@ export class Compactor {
    */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.holdsExpiry;
-    return mustWait && !this.isOutOfSpace ? Infinity : this.#keeping.keepMs;
+    return mustWait && !this.isOutOfSpace ? Infinity : this.#retention.keepMs;
   }
 
   get isIdle(): boolean {
@@ -244,28 +254,28 @@ export class Compactor {
   searchDevices(): void {
     if (this.#search === undefined && this.gaps.some(isGapOfNames)) {
       const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
-      this.#search = new DeviceSearch({ ...this.#parts, keepSummariesMs: this.#keeping.keepSummariesMs, ...own });
+      this.#search = new DeviceSearch({ ...this.#parts, keepSummariesMs: this.#retention.keepSummariesMs, ...own });
     }
     this.#search?.proceed();
   }
 
-  reportLoss(gap: HistoryGap, why: string): void {
+  reportLoss(gap: HistoryGap, reason: string): void {
     this.losses += 1;
     this.#active.addGap(gap);
     this.#active.noteRecords(this.#parts.clock.now(), 0);
-    this.raiseLoss(why);
+    this.raiseLoss(reason);
   }
 
-  raiseLoss(why: string): void {
+  raiseLoss(reason: string): void {
     const { logger, concerns, streams } = this.#parts;
-    logger.error('a history has lost data', { history: streams.history, why });
+    logger.error('a history has lost data', { history: streams.history, why: reason });
     const remedy = 'Answers for that time have a note. Restore a backup, or import the readings again.';
-    concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: why, remedy });
+    concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: reason, remedy });
   }
 
   /** Freezes the active buffer, which has the inbox up to `place`, and starts to flush it. Requires `canFreeze`. */
-  freeze(place: InboxPlace): void {
-    this.#frozen = { data: this.#active, place, keptDay: this.#keptDay };
+  freeze(place: InboxPosition): void {
+    this.#frozen = { data: this.#active, place, keptDay: this.#retainedDay };
     this.#frozenBytes = undefined;
     this.#active = new FreshData();
     this.proceed();
@@ -294,7 +304,7 @@ export class Compactor {
 
   #beginJobs(): void {
     const { clock, sizes } = this.#parts;
-    const { keepSummariesMs } = this.#keeping;
+    const { keepSummariesMs } = this.#retention;
     const state = {
       keepMs: this.#keepMs,
       keepSummariesMs,
@@ -339,7 +349,7 @@ export class Compactor {
         return await this.#commitRewrite(rewrite, [], work);
       }
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
-      const parts = this.#jobParts({ view, keepMs: this.#keeping.keepMs, nowMs: cautiousMs(this.#parts.clock) });
+      const parts = this.#jobParts({ view, keepMs: this.#retention.keepMs, nowMs: cautiousMs(this.#parts.clock) });
       const sourceView = from && (await this.#openPartition(from));
       if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
@@ -397,7 +407,7 @@ export class Compactor {
     const { source, target } = rewrite;
     const { inboxNext, recordedMs, rank } = this.#ledger.manifest;
     const parts = { ...this.#writerParts(), rank: rank + 1 };
-    const lastDay = tables.reduce((most, { last }) => Math.max(most, last.day), noDay);
+    const lastDay = tables.reduce((max, { last }) => Math.max(max, last.day), noDay);
     if (tables.length > 0) this.devices.note(target, lastDay);
     const leaves = source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
     if (leaves) this.devices.remove(source);
@@ -442,7 +452,7 @@ export class Compactor {
     }
   }
 
-  async #run(task: (work: Work) => Promise<void>, failures: Failures, onEnd: () => void): Promise<void> {
+  async #run(task: (work: Work) => Promise<void>, failures: FailureTracker, onEnd: () => void): Promise<void> {
     const work = this.#ledger.begin();
     try {
       await task(work);
@@ -467,15 +477,15 @@ export class Compactor {
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
     const restoresNames = this.hasUnstoredNames;
-    const hasNames = restoresNames || revision !== this.#storedDevices;
-    const firstDay = firstKeptDay(parts.nowMs, this.#keeping.keepSummariesMs);
+    const hasNames = restoresNames || revision !== this.#storedDevicesRevision;
+    const firstDay = firstRetainedDay(parts.nowMs, this.#retention.keepSummariesMs);
     const names = hasNames ? await flushNames(this.devices, firstDay, parts) : [];
     const flush = { ...place, rank: parts.rank, atMs: parts.nowMs, removedDevices: [...data.removed] };
     const change = { added: [...tables, ...names], replacesNames: hasNames, restoresNames, gaps: data.gaps, flush };
     await this.#pause();
     await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
-      this.#storedDevices = revision;
+      this.#storedDevicesRevision = revision;
       if (restoresNames) this.#search = undefined;
       this.#flushedForDay = keptDay;
     });
@@ -493,19 +503,21 @@ export class Compactor {
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
     const [first] = job.tables;
-    const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
-    if (usualBytes === 0) return this.#runJob(job, work, planned);
+    const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
+    if (estimatedBytes === 0) return this.#runJob(job, work, planned);
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
       // Young tables are only deleted by settling them, so this job must not wait for the space that it frees.
-      await this.#headroom.checkFreeing(usualBytes, () => this.#measureJob(job, planned));
+      await this.#headroom.checkFreeing(estimatedBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }
-    const claim = await this.#headroom.claim(Math.max(usualBytes, (first && this.#largerNeeds.get(first)) ?? 0));
+    const claim = await this.#headroom.claim(
+      Math.max(estimatedBytes, (first && this.#retryClaimBytes.get(first)) ?? 0),
+    );
     try {
       await this.#runJob(job, work, { ...planned, takeHeadroom: claim.take });
     } catch (error) {
-      const wasTooLow = readField(error, 'code') === 'disk-full' && claim.takenBytes > usualBytes;
-      if (wasTooLow && first !== undefined) this.#largerNeeds.set(first, 2 * claim.takenBytes);
+      const wasTooLow = readField(error, 'code') === 'disk-full' && claim.takenBytes > estimatedBytes;
+      if (wasTooLow && first !== undefined) this.#retryClaimBytes.set(first, 2 * claim.takenBytes);
       throw error;
     } finally {
       claim.release();
@@ -524,7 +536,7 @@ export class Compactor {
 
   #jobParts(planned: Planned): JobParts {
     const { metrics } = this.#parts;
-    const { keepSummariesMs } = this.#keeping;
+    const { keepSummariesMs } = this.#retention;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
     const shortensHours = !this.#parts.expectsOlderNode();
@@ -554,7 +566,7 @@ export class Compactor {
         return this.#ledger.append(shelf, bytes);
       },
       offsetOf: (shelf) => this.#ledger.offsetOf(shelf),
-      onLost: (gap, why) => this.reportLoss(gap, why),
+      onLost: (gap, reason) => this.reportLoss(gap, reason),
     };
   }
 

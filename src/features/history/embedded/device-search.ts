@@ -1,9 +1,9 @@
 import type { CancelToken } from '../../../base/cancel.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
-import { Failures } from './failures.js';
+import { FailureTracker } from './failures.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { DeviceList } from './machine/device-list.js';
-import { firstKeptDay } from './machine/plan-job.js';
+import { firstRetainedDay } from './machine/plan-job.js';
 import { wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 
@@ -16,7 +16,7 @@ export interface SearchParts extends LeaderParts {
 }
 
 /** The spaces and shelves whose blocks are keyed by device. */
-const places = [
+const deviceKeyedTables = [
   ['readings', 'young'],
   ['entries', 'young'],
   ['readings', 'days'],
@@ -27,15 +27,15 @@ const places = [
 /** Rebuilds a lost device list from the keys of the stored blocks. It reads every page once, and decodes no block. */
 export class DeviceSearch {
   readonly #parts: SearchParts;
-  readonly #failures: Failures;
+  readonly #failures: FailureTracker;
   /** The next day to search, or `Infinity` when the search is done. */
   #day: number;
   #isRunning = false;
 
   constructor(parts: SearchParts) {
     this.#parts = parts;
-    this.#failures = new Failures(parts, 'search for the devices');
-    this.#day = firstKeptDay(majorityMs(parts.clock), parts.keepSummariesMs);
+    this.#failures = new FailureTracker(parts, 'search for the devices');
+    this.#day = firstRetainedDay(majorityMs(parts.clock), parts.keepSummariesMs);
     parts.end.listen(() => this.#failures.clear());
   }
 
@@ -74,7 +74,7 @@ export class DeviceSearch {
     const note = devices.beginRestoring();
     const key = { day, device: '' };
     let nextDay = Infinity;
-    for (const [space, shelf] of places) {
+    for (const [space, shelf] of deviceKeyedTables) {
       for (const cursor of view.cursors(space, shelf, day, { ...wholeRun, needs: (ref) => ref.day === day })) {
         let block = await cursor.peek(key);
         for (; block?.day === day; block = await cursor.peek(key)) {

@@ -8,9 +8,9 @@ import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
 import type { LeaderParts } from './leader-parts.js';
 import { dayOf } from './machine/manifest.js';
-import { firstKeptDay } from './machine/plan-job.js';
+import { firstRetainedDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
-import { findStoredKeeping } from '../stored-keeping.js';
+import { findStoredRetention } from '../stored-keeping.js';
 
 /** What an embedded history records, and for how long. The settings MUST be the same on all nodes. */
 export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findStoredKeeping'> {
@@ -37,8 +37,8 @@ export function toEmbeddedSettings(
     // The record may be dated by a clock that was ahead and has since been corrected.
     const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
     const field = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
-    if (dayOf(timeMs) >= firstKeptDay(nowMs, settings[field])) return false;
-    return dayOf(timeMs) < firstKeptDay(nowMs, findStoredKeeping(host, definition)[field]);
+    if (dayOf(timeMs) >= firstRetainedDay(nowMs, settings[field])) return false;
+    return dayOf(timeMs) < firstRetainedDay(nowMs, findStoredRetention(host, definition)[field]);
   });
   const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;
   return {
@@ -46,7 +46,7 @@ export function toEmbeddedSettings(
     topics: historyTopics({ tenant, products }),
     keepMs,
     keepSummariesMs,
-    findStoredKeeping: () => findStoredKeeping(host, definition),
+    findStoredKeeping: () => findStoredRetention(host, definition),
     inboxBytesMax,
     ...(heapBytes !== undefined && { sizes: findStoreSizes(heapBytes / tenantHistoriesMax) }),
     take: intake.take.bind(intake),

@@ -22,14 +22,14 @@ import type {
 import { toDeviceRecords } from '../intake/written-points.js';
 import { type HistoryStreams, ownTopics } from './history-streams.js';
 import type { leaderContract } from './leader-contract.js';
-import type { LeaderSeat } from './leader-seat.js';
+import type { LeaderSupervisor } from './leader-seat.js';
 import { isLessComplete, type HistoryLeader } from './history-leader.js';
 import type { Rewrite } from './rewrite-device.js';
 
 export interface EmbeddedParts {
   readonly self: string;
   readonly streams: HistoryStreams;
-  readonly seat: LeaderSeat;
+  readonly seat: LeaderSupervisor;
   readonly client: ServiceClient<typeof leaderContract.methods>;
   /** Returns the node that should currently be the leader. */
   readonly findLeader: () => string;
@@ -39,28 +39,28 @@ export interface EmbeddedParts {
 }
 
 /** One request in two forms: for a leader on this node (`here`), and for one on another node (`there`). */
-interface Question<Item> {
+interface LeaderRequest<Item> {
   readonly here: (leader: HistoryLeader) => AsyncIterable<Item>;
   readonly there: (options: CallOptions) => AsyncIterable<Item>;
 }
 
 /** How long a request waits for a new leader, counted from its first failure. */
-const takeOverMs = 15_000;
+const failoverWaitMs = 15_000;
 const pace = { budget: 'history', pause: 100 };
 /** Number of batches that the leader may send ahead. */
 const credit = 2;
 /** Approximate size limit of one inbox record from `write`. The leader processes a record without yielding. */
 const writeBytesMax = 128 * 1024;
-const writesAtOnce = 8;
+const concurrentWritesMax = 8;
 /** How long a write waits for the leader to accept its devices. */
-const expectMs = 2000;
+const expectTimeoutMs = 2000;
 
 /**
  * An embedded history, or one partition of it, as seen from any node.
  *
  * Writes and removals of devices are appended to the inbox stream, so they work even without a leader. Queries,
  * corrections and `compact` go to the `HistoryLeader`, directly if it is on this node and by RPC otherwise. During a
- * failover they are retried for up to `takeOverMs`, but never after part of the result has been delivered.
+ * failover they are retried for up to `failoverWaitMs`, but never after part of the result has been delivered.
  */
 export class EmbeddedStore implements HistoryStore {
   readonly #parts: EmbeddedParts;
@@ -77,7 +77,7 @@ export class EmbeddedStore implements HistoryStore {
     return this.#call(
       cancel,
       (leader) => leader.catchUp(range, cancel),
-      (options) => this.#parts.client.catchUp(range, { ...options, timeoutMs: takeOverMs }),
+      (options) => this.#parts.client.catchUp(range, { ...options, timeoutMs: failoverWaitMs }),
     );
   }
 
@@ -95,7 +95,7 @@ export class EmbeddedStore implements HistoryStore {
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly string[]> {
-    return this.#ask(cancel, {
+    return this.#request(cancel, {
       here: (leader) => leader.listDevices(product, cancel, promised),
       there: (options) => this.#parts.client.listDevices({ product, promised }, { ...options, credit }),
     });
@@ -106,7 +106,7 @@ export class EmbeddedStore implements HistoryStore {
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
-    return this.#ask(cancel, {
+    return this.#request(cancel, {
       here: (leader) => leader.query(cancel, promised, (reader) => reader.summarize(query)),
       there: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
     });
@@ -117,7 +117,7 @@ export class EmbeddedStore implements HistoryStore {
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
-    return this.#ask(cancel, {
+    return this.#request(cancel, {
       here: (leader) => leader.query(cancel, promised, (reader) => reader.readPoints(selection)),
       there: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
     });
@@ -128,7 +128,7 @@ export class EmbeddedStore implements HistoryStore {
     cancel: CancelToken,
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]> {
-    return this.#ask(cancel, {
+    return this.#request(cancel, {
       here: (leader) => leader.query(cancel, promised, (reader) => reader.readEntries(query)),
       there: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
     });
@@ -176,7 +176,7 @@ export class EmbeddedStore implements HistoryStore {
     const node = findLeader();
     if (node === self) return seat.leader?.expectDevices(names);
     try {
-      return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: expectMs });
+      return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: expectTimeoutMs });
     } catch (error) {
       logger.debug('the devices of a write were not checked', { history: streams.history, error });
       return undefined;
@@ -201,7 +201,7 @@ export class EmbeddedStore implements HistoryStore {
       // One record for many devices is faster, but a hub does not collect such records from an edge.
       const records = streams.isAtEdge ? toDeviceRecords(part) : [{ topic: ownTopics.write, value: part }];
       appends.push(Promise.all(records.map(({ topic, value }) => stream.append(value, { topic }))));
-      if (appends.length < writesAtOnce) continue;
+      if (appends.length < concurrentWritesMax) continue;
       await Promise.all(appends);
       appends = [];
     }
@@ -209,23 +209,23 @@ export class EmbeddedStore implements HistoryStore {
     if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
   }
 
-  async #call<Answer>(
+  async #call<Result>(
     cancel: CancelToken,
-    here: (leader: HistoryLeader) => Promise<Answer>,
-    there: (options: CallOptions) => Promise<Answer>,
-  ): Promise<Answer> {
-    const question = {
+    here: (leader: HistoryLeader) => Promise<Result>,
+    there: (options: CallOptions) => Promise<Result>,
+  ): Promise<Result> {
+    const request = {
       here: (leader: HistoryLeader) => once(here(leader)),
       there: (options: CallOptions) => once(there(options)),
     };
-    for await (const answer of this.#ask(cancel, question)) return answer;
+    for await (const result of this.#request(cancel, request)) return result;
     throw new ClusterError('internal', 'the leader of a history gave no answer');
   }
 
   /**
    * Sends a request to the current leader. Retries during a failover, unless part of the result has already arrived.
    */
-  async *#ask<Item>(cancel: CancelToken, { here, there }: Question<Item>): AsyncGenerator<Item, void> {
+  async *#request<Item>(cancel: CancelToken, { here, there }: LeaderRequest<Item>): AsyncGenerator<Item, void> {
     const { self, seat, findLeader, clock, streams } = this.#parts;
     let untilMs: number | undefined;
     const abort = new AbortController();
@@ -239,7 +239,7 @@ export class EmbeddedStore implements HistoryStore {
             instanceId: streams.id,
             signal: abort.signal,
             timeoutMs: Infinity,
-            [retriedByCaller]: isPassing,
+            [retriedByCaller]: isRetryable,
           };
           for await (const item of node === self ? here(await seat.find()) : there(options)) {
             hasBegun = true;
@@ -247,8 +247,8 @@ export class EmbeddedStore implements HistoryStore {
           }
           return;
         } catch (error) {
-          if (hasBegun || cancel.cancelled || !isPassing(error)) throw error;
-          untilMs ??= clock.now() + takeOverMs;
+          if (hasBegun || cancel.cancelled || !isRetryable(error)) throw error;
+          untilMs ??= clock.now() + failoverWaitMs;
           // Use a non-transient code. Otherwise the caller's node would repeat the whole wait, and its deadline would
           // hide the reason.
           if (clock.now() >= untilMs) {
@@ -263,12 +263,12 @@ export class EmbeddedStore implements HistoryStore {
   }
 }
 
-function isPassing(error: unknown): boolean {
+function isRetryable(error: unknown): boolean {
   return (isFailover(error) || readField(error, 'code') === 'not-found') && !isLessComplete(error);
 }
 
-async function* once<Answer>(answer: Promise<Answer>): AsyncGenerator<Answer, void> {
-  yield await answer;
+async function* once<Result>(result: Promise<Result>): AsyncGenerator<Result, void> {
+  yield await result;
 }
 
 function* cutPoints(points: readonly HistoryPoint[]): Generator<readonly HistoryPoint[], void> {

@@ -17,7 +17,7 @@ const hurriedPauseMs = 4000;
 const quietFailures = 3;
 
 /** Tracks the consecutive failures of one kind of work. They delay the next attempt, and eventually raise a warning. */
-export class Failures {
+export class FailureTracker {
   readonly #parts: LeaderParts;
   readonly #work: string;
   /** Total number of failures for lack of space. Never reset. */
@@ -26,9 +26,9 @@ export class Failures {
   #failedAtMs = -Infinity;
   #retryAtMs = -Infinity;
   /** Leaders and replicas of the history's streams at the last failure, as JSON. */
-  #places = '';
+  #placement = '';
   #last: unknown;
-  #clearConcern: (() => void) | undefined;
+  #clearWarning: (() => void) | undefined;
 
   constructor(parts: LeaderParts, work: 'compaction' | 'merging and erasure' | 'search for the devices') {
     this.#parts = parts;
@@ -54,21 +54,21 @@ export class Failures {
    * the most common cause of failure.
    */
   get mayTry(): boolean {
-    return this.#parts.clock.now() >= this.#retryAtMs || this.#findPlaces() !== this.#places;
+    return this.#parts.clock.now() >= this.#retryAtMs || this.#describePlacement() !== this.#placement;
   }
 
   add(error: unknown): void {
     const { clock, logger, concerns, metrics, streams } = this.#parts;
     metrics.failures.add(1);
     this.#last = error;
-    this.#places = this.#findPlaces();
+    this.#placement = this.#describePlacement();
     this.#failedAtMs = clock.now();
     this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.isOutOfSpace ? headroomBackoff : backoff, this.#count);
     if (this.isOutOfSpace) this.shortages += 1;
     this.#count += 1;
     if (this.#count < quietFailures) return;
     if (this.#count === quietFailures) logger.warn('a history cannot compact', { history: streams.history, error });
-    this.#clearConcern = concerns.raise({
+    this.#clearWarning = concerns.raise({
       kind: 'stopped',
       subject: `the ${this.#work} of history ${streams.history}`,
       message: errorText(error),
@@ -79,10 +79,10 @@ export class Failures {
   clear(): void {
     this.#count = 0;
     this.#last = undefined;
-    this.#clearConcern?.();
+    this.#clearWarning?.();
   }
 
-  #findPlaces(): string {
+  #describePlacement(): string {
     const { streams } = this.#parts;
     const places = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
     return JSON.stringify(places.map((place) => (place?.present === true ? [place.home, place.copies] : [])));

@@ -15,7 +15,7 @@ export interface FreshDay {
  * Number of readings that triggers a flush in a small fleet, long before memory is full. A new leader must read all
  * unflushed data again.
  */
-const readingsLeast = 1_000_000;
+const flushReadingsMin = 1_000_000;
 /**
  * Average readings per block that a large fleet must reach before a flush. With fewer, names and headers would be most
  * of a page.
@@ -27,11 +27,11 @@ const blockPropertiesMax = 10_000;
 const entriesMax = 20_000;
 const ageMaxMs = 3_600_000;
 /**
- * Data with at least `worthReadings` readings is flushed after this long without a new record, as at the end of an
+ * Data with at least `quietFlushReadingsMin` readings is flushed after this long without a new record, as at the end of an
  * import.
  */
 const quietMs = 30_000;
-const worthReadings = 50_000;
+const quietFlushReadingsMin = 50_000;
 const removalsMax = 10_000;
 
 /** The in-memory buffer (memtable) for inbox records that are not yet in a table. */
@@ -118,14 +118,14 @@ export class FreshData {
     if (this.#heapBytes >= heapBytesMax || this.#hasLargeBlock) return true;
     if (this.#inboxBytes >= inboxPerFreshByte * heapBytesMax) return true;
     if (this.#entries >= entriesMax || this.removed.size >= removalsMax) return true;
-    return this.#readings >= Math.max(readingsLeast, readingsPerBlock * this.#blocks);
+    return this.#readings >= Math.max(flushReadingsMin, readingsPerBlock * this.#blocks);
   }
 
   /** Whether the buffer should be flushed even though it is not full. */
   isFlushDue(nowMs: number): boolean {
     if (this.#firstAtMs === undefined) return false;
     if (nowMs - this.#firstAtMs >= ageMaxMs) return true;
-    return this.#readings >= worthReadings && nowMs - this.#lastAtMs >= quietMs;
+    return this.#readings >= quietFlushReadingsMin && nowMs - this.#lastAtMs >= quietMs;
   }
 
   #dayAt(timeMs: number): FreshDay {

@@ -14,7 +14,7 @@ export interface HeadroomClaim {
 }
 
 /** A job checks the disks again after writing an eighth of their spare space, or at most this many bytes. */
-const betweenLooksBytes = 8 * 1024 * 1024;
+const checkIntervalBytes = 8 * 1024 * 1024;
 /** Delays between checks after a trim. Files are deleted shortly after it, and later still on the replicas. */
 const deletionWaitsMs = [50, 250, 700];
 
@@ -44,7 +44,7 @@ export class HeadroomGuard {
   claim(bytes: number): Promise<HeadroomClaim> {
     return this.#inTurn(async () => {
       const claimedBytes = [...this.#claims].reduce((sum, { leftBytes }) => sum + leftBytes, 0);
-      const { spareBytes } = await this.#look('short');
+      const { spareBytes } = await this.#checkDisks('short');
       if (spareBytes >= claimedBytes + bytes) return this.#open(bytes, spareBytes);
       await Promise.all(Array.from(this.#claims, ({ ended }) => ended.promise));
       return this.#open(bytes, await this.#require(bytes, 'short'));
@@ -56,13 +56,13 @@ export class HeadroomGuard {
    * may use all the space that recording could. `measure` is only called if the upper bound `bytesMax` does not fit.
    */
   async checkFreeing(bytesMax: number, measure: () => Promise<number>): Promise<void> {
-    if ((await this.#look('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
+    if ((await this.#checkDisks('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
 
   #open(bytes: number, spareBytes: number): HeadroomClaim {
     const own = { leftBytes: bytes, ended: new Pending() };
     this.#claims.add(own);
-    let uncheckedBytes = Math.min(betweenLooksBytes, spareBytes / 8);
+    let uncheckedBytes = Math.min(checkIntervalBytes, spareBytes / 8);
     const claim = {
       takenBytes: 0,
       take: async (more: number): Promise<void> => {
@@ -70,7 +70,7 @@ export class HeadroomGuard {
         own.leftBytes = Math.max(0, own.leftBytes - more);
         uncheckedBytes -= more;
         if (uncheckedBytes >= 0) return;
-        uncheckedBytes = Math.min(betweenLooksBytes, ((await this.#require(more, 'short')) - more) / 8);
+        uncheckedBytes = Math.min(checkIntervalBytes, ((await this.#require(more, 'short')) - more) / 8);
       },
       release: (): void => {
         this.#claims.delete(own);
@@ -85,18 +85,18 @@ export class HeadroomGuard {
    * otherwise.
    */
   async #require(bytes: number, reserve: Reserve): Promise<number> {
-    let tightest = await this.#look(reserve);
+    let tightest = await this.#checkDisks(reserve);
     const waitsMs = tightest.spareBytes < bytes && (await this.#trim()) ? deletionWaitsMs : [];
     for (const waitMs of waitsMs) {
       if (tightest.spareBytes >= bytes) break;
       await sleep(this.#parts.clock, waitMs);
-      tightest = await this.#look(reserve);
+      tightest = await this.#checkDisks(reserve);
     }
     if (tightest.spareBytes >= bytes) return tightest.spareBytes;
     throw new ClusterError('disk-full', describeShortage(tightest, bytes), { details: { neededBytes: bytes } });
   }
 
-  async #look(reserve: Reserve): Promise<Tightest> {
+  async #checkDisks(reserve: Reserve): Promise<Tightest> {
     const headrooms = await this.#parts.readHeadrooms();
     this.spareBytes = findTightest(headrooms, 'short').spareBytes;
     return findTightest(headrooms, reserve);

@@ -8,7 +8,7 @@ import { createSharedYield } from '../../../base/time/turns.js';
 import { waitUntil } from '../../../base/time/waiting.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { StoreCompleteness } from '../history-store.js';
-import { compactMs } from '../wires.js';
+import { compactTimeoutMs } from '../wires.js';
 import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
 import type { LeaderParts } from './leader-parts.js';
@@ -16,7 +16,7 @@ import { Ledger } from './ledger.js';
 import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
 import { dayOf, endGaps, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
-import { firstKeptDay, sumBytes } from './machine/plan-job.js';
+import { firstRetainedDay, sumBytes } from './machine/plan-job.js';
 import type { Rewrite } from './rewrite-device.js';
 import { StoreReader } from './store-reader.js';
 import type { StoreView } from './store-view.js';
@@ -35,7 +35,7 @@ const sliceMs = 0.5;
  */
 const headroomTries = { alone: 4, withCopies: 16 };
 const headroomPauseMs = 500;
-const questionsMax = 64;
+const queriesMax = 64;
 const namesPerBatch = 5000;
 
 /**
@@ -48,7 +48,7 @@ export function isLessComplete(error: unknown): boolean {
 
 /**
  * The leader of an embedded history or partition: it reads the inbox, compacts the data, and serves queries and
- * corrections. `LeaderSeat` creates it with `load`, and calls `run`.
+ * corrections. `LeaderSupervisor` creates it with `load`, and calls `run`.
  *
  * It runs until it is stopped, another leader commits, or one of its streams is removed. An ended leader is never
  * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the flushes, jobs and trims that
@@ -75,7 +75,7 @@ export class HistoryLeader {
    */
   #firstEnd: number;
   /** Number of running queries. */
-  #questions = 0;
+  #queries = 0;
   /** Number of queued or running moves to another partition. */
   #movesOut = 0;
   /** End of the inbox at the last call of `DeviceList.ageExpected`. */
@@ -139,7 +139,7 @@ export class HistoryLeader {
     const gaps = failingSinceMs === undefined ? ended : joinGaps([...ended, open]);
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
-      goneDaysToNotes({ firstKeptDay: firstKeptDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
+      goneDaysToNotes({ firstKeptDay: firstRetainedDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
       this.#hasUnsettled(range) ? unsettledNote : [],
       isComplete ? [] : behind,
     );
@@ -154,7 +154,7 @@ export class HistoryLeader {
     promised: StoreCompleteness | undefined,
   ): AsyncIterable<readonly string[]> {
     const { devices } = this.#compactor;
-    const firstDay = firstKeptDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
+    const firstDay = firstRetainedDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     const pause = (): Promise<void> => this.#pause(cancel);
     return this.query(cancel, promised, async function* () {
       const all = await finishWithPauses(devices.list(firstDay), pause);
@@ -169,8 +169,8 @@ export class HistoryLeader {
   expectDevices(names: readonly string[]): string | undefined {
     const { sizes, streams } = this.#parts;
     if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
-    const why = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
-    return `history ${streams.history} cannot record further devices: ${why}. Remove the history of some, or give the node a larger heap`;
+    const reason = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
+    return `history ${streams.history} cannot record further devices: ${reason}. Remove the history of some, or give the node a larger heap`;
   }
 
   /** Runs a query. Throws `overloaded` if too many are running. */
@@ -180,10 +180,10 @@ export class HistoryLeader {
     read: (reader: StoreReader) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void> {
     const { keepMs, keepSummariesMs, clock, streams } = this.#parts;
-    if (this.#questions >= questionsMax) {
-      throw new ClusterError('overloaded', `history ${streams.history} answers ${questionsMax} questions already`);
+    if (this.#queries >= queriesMax) {
+      throw new ClusterError('overloaded', `history ${streams.history} answers ${queriesMax} questions already`);
     }
-    this.#questions += 1;
+    this.#queries += 1;
     try {
       const isReady = (): boolean => this.#follower.position >= this.#firstEnd || this.#compactor.cannotFlush;
       if (!(await this.#wait(catchUpMs, isReady, this.#follower.advances, cancel))) {
@@ -201,7 +201,7 @@ export class HistoryLeader {
       }
       await this.#confirm(confirmed, cancel);
     } finally {
-      this.#questions -= 1;
+      this.#queries -= 1;
     }
   }
 
@@ -223,7 +223,7 @@ export class HistoryLeader {
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
-    const untilMs = clock.now() + compactMs;
+    const untilMs = clock.now() + compactTimeoutMs;
     const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
       while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
         if (compactor.cannotFlush && compactor.isOutOfSpace) throw compactor.lastError;
@@ -257,17 +257,17 @@ export class HistoryLeader {
     const { next } = await streams.checkedEnds('inbox');
     const tries = streams.findReplicas().length > 1 ? headroomTries.withCopies : headroomTries.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
-      const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
+      const [untilMs, shortagesMax] = [clock.now() + compactTimeoutMs, compactor.shortages + tries];
       while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
-        const why =
+        const reason =
           compactor.lastError === undefined ? 'it is still at work' : withoutCode(errorText(compactor.lastError));
         if (compactor.isOutOfSpace && compactor.shortages >= shortagesMax) {
           compactor.deferredUntil = next;
-          const text = `history ${streams.history} is not compacted: ${why}. It resumes automatically when there is free space`;
+          const text = `history ${streams.history} is not compacted: ${reason}. It resumes automatically when there is free space`;
           throw new ClusterError('disk-full', text);
         }
         if (clock.now() >= untilMs) {
-          throw new ClusterError('deadline-exceeded', `the history was not compacted in time: ${why}`);
+          throw new ClusterError('deadline-exceeded', `the history was not compacted in time: ${reason}`);
         }
         compactor.hurry();
       }
@@ -300,13 +300,13 @@ export class HistoryLeader {
     if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) {
       return { ...own, completeUntilMs, notes };
     }
-    const why = isOwn ? 'has found a loss during the question' : 'has moved to another leader, which may have less';
+    const reason = isOwn ? 'has found a loss during the question' : 'has moved to another leader, which may have less';
     const details = { reason: 'less-complete' };
-    throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${why}: ask again`, { details });
+    throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${reason}: ask again`, { details });
   }
 
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
-    const firstDay = firstKeptDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
+    const firstDay = firstRetainedDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     return this.#compactor.view().hasUnsettledAmongGone(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
   }
 

@@ -37,9 +37,9 @@ export type PartState = StreamEnds & { readonly failingSinceMs?: number };
 
 /** Stored name of the leader's consumer on each stream. Its position determines what may be deleted. */
 const consumer = '$keeper';
-const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
+const baseSettings: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
 /** How long the leader of a new inbox gets to start the history, before another node may create the other streams. */
-const startMs = 10_000;
+const startGraceMs = 10_000;
 
 /** Access to the streams of one embedded history or partition, on whichever nodes they are. */
 export class HistoryStreams {
@@ -50,7 +50,7 @@ export class HistoryStreams {
   readonly id: string;
   readonly partition: HistoryPartition | undefined;
   readonly #name: string;
-  #inbox = usual;
+  #inbox = baseSettings;
 
   constructor(streams: NodeStreams, history: string, partition?: HistoryPartition) {
     this.streams = streams;
@@ -101,7 +101,7 @@ export class HistoryStreams {
     const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     const base = {
-      ...usual,
+      ...baseSettings,
       ...(this.partition && { partitions: this.partition.count, keyLevels: deviceKey.keyLevels }),
     };
     this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
@@ -140,7 +140,7 @@ export class HistoryStreams {
     for (const part of this.findMissing()) {
       if (part === 'inbox') await this.#joinInbox();
       else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
-      else await this.streams.join(this.nameOf(part), usual);
+      else await this.streams.join(this.nameOf(part), baseSettings);
     }
     // Register the consumer. At an edge, a stream without one deletes everything that the hub does not need.
     for (const part of historyParts) {
@@ -157,7 +157,7 @@ export class HistoryStreams {
   #awaitsOtherNode(): boolean {
     const { directory, self, clock } = this.streams.parts;
     const { home = self, createdMs = 0 } = directory.find(this.nameOf('inbox')) ?? {};
-    return this.partition !== undefined && home !== self && Math.abs(clock.wallMs() - createdMs) < startMs;
+    return this.partition !== undefined && home !== self && Math.abs(clock.wallMs() - createdMs) < startGraceMs;
   }
 
   async append(part: HistoryPart, value: unknown, options: { topic: string; expect?: number }): Promise<number> {

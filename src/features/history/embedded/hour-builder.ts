@@ -6,7 +6,7 @@ import type { Summary } from '../machine/summary.js';
 import { blockBytesMax } from './machine/pages.js';
 
 /** Number of blocks after which they are merged, so that a day with many chunks takes little memory. */
-const heldMax = 16;
+const unmergedBlocksMax = 16;
 
 /**
  * Builds the hourly summaries of one device and day from chunks of readings.
@@ -44,7 +44,7 @@ export class HourBuilder {
   /** Adds a chunk. Chunks must be added in time order. */
   async add(columns: readonly Column[]): Promise<void> {
     await this.#pause();
-    if (this.#base === undefined) return this.#hold(columns);
+    if (this.#base === undefined) return this.#addBlock(columns);
     await this.#readKnown(this.#base, new Set(columns.map(({ property }) => property)));
     // Readings before and after an existing summary go into separate blocks, so that no new summary spans an old one.
     const before = columns.map((column) =>
@@ -54,7 +54,7 @@ export class HourBuilder {
       this.#select(column, (timeMs, known) => timeMs > (known?.lastMs ?? -Infinity)),
     );
     this.#refused += countReadings(columns) - countReadings(before) - countReadings(after);
-    for (const part of [before, after]) await this.#hold(part.filter(({ timesMs }) => timesMs.length > 0));
+    for (const part of [before, after]) await this.#addBlock(part.filter(({ timesMs }) => timesMs.length > 0));
   }
 
   /**
@@ -70,12 +70,12 @@ export class HourBuilder {
     return finishWithPauses(mergeHours(this.#blocks), this.#pause);
   }
 
-  async #hold(columns: readonly Column[]): Promise<void> {
+  async #addBlock(columns: readonly Column[]): Promise<void> {
     // Once the block is too large, adding to it is pointless: `TableWriter` drops it and reports the loss.
     if (columns.length === 0 || this.isFull) return;
     this.#blocks.push(await finishWithPauses(encodeHours(columns), this.#pause));
     // With a base, merging waits until `finish`. A summary merged now could span the readings of the next chunk.
-    if (this.#blocks.length >= heldMax && this.#base === undefined) this.#blocks = [await this.#merge()];
+    if (this.#blocks.length >= unmergedBlocksMax && this.#base === undefined) this.#blocks = [await this.#merge()];
   }
 
   async #readKnown(base: Uint8Array, properties: ReadonlySet<string>): Promise<void> {
@@ -88,10 +88,14 @@ export class HourBuilder {
     }
   }
 
-  #select({ property, timesMs, values }: Column, isWanted: (timeMs: number, known?: Summary) => boolean): Column {
+  #select({ property, timesMs, values }: Column, shouldKeep: (timeMs: number, known?: Summary) => boolean): Column {
     const hours = this.#known.get(property);
-    const wanted = timesMs.map((timeMs) => isWanted(timeMs, hours?.get(hourOf(timeMs))));
-    return { property, timesMs: timesMs.filter((_, at) => wanted[at]), values: values.filter((_, at) => wanted[at]) };
+    const selected = timesMs.map((timeMs) => shouldKeep(timeMs, hours?.get(hourOf(timeMs))));
+    return {
+      property,
+      timesMs: timesMs.filter((_, at) => selected[at]),
+      values: values.filter((_, at) => selected[at]),
+    };
   }
 }
 

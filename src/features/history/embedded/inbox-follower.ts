@@ -7,7 +7,7 @@ import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
 import { batchesToSlices, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
 import type { HistoryPoint } from '../api.js';
-import type { Taken } from '../intake/history-intake.js';
+import type { EventRows } from '../intake/history-intake.js';
 import { OwnTimes } from '../intake/own-times.js';
 import { isPoint } from '../intake/written-points.js';
 import type { Compactor } from './compactor.js';
@@ -124,13 +124,13 @@ export class InboxFollower {
 
   async #makeSpace(): Promise<void> {
     const compactor = this.#compactor;
-    const canGoOn = (): boolean => compactor.canFreeze || this.#end.cancelled;
+    const canContinue = (): boolean => compactor.canFreeze || this.#end.cancelled;
     this.advances.tell();
-    while (!canGoOn()) {
+    while (!canContinue()) {
       await waitUntil(
         this.#parts.clock,
         fullWaitMs,
-        canGoOn,
+        canContinue,
         (wake) => compactor.changes.add(wake),
         (wake) => this.#end.listen(wake),
       );
@@ -148,9 +148,9 @@ export class InboxFollower {
     if (batch.kind !== 'records') return;
     // The times of locally appended records only go back when a clock that was far ahead is corrected. A flush then
     // shortens the gaps that this clock has dated.
-    const hasReturned = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
-    this.#recordedMs = hasReturned ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
-    if (hasReturned && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
+    const wasClockCorrected = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
+    this.#recordedMs = wasClockCorrected ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
+    if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
   }
 
   readonly #takeEvent = (event: StreamEvent): void => {
@@ -174,12 +174,12 @@ export class InboxFollower {
    * Converts an event, and reports a failure as data loss. It must not end the leader, because the next one would fail
    * on the same record.
    */
-  #takeOrReport(event: StreamEvent): Taken {
+  #takeOrReport(event: StreamEvent): EventRows {
     try {
       return this.#parts.take(event, this.#times);
     } catch (error) {
-      const why = `record ${event.sequence} of its inbox cannot be stored: ${errorText(error)}`;
-      this.#compactor.reportLoss({ fromMs: event.timeMs, toMs: event.timeMs + 1, reason: 'lost' }, why);
+      const reason = `record ${event.sequence} of its inbox cannot be stored: ${errorText(error)}`;
+      this.#compactor.reportLoss({ fromMs: event.timeMs, toMs: event.timeMs + 1, reason: 'lost' }, reason);
       return { points: [], entries: [] };
     }
   }

@@ -8,14 +8,14 @@ import { blockWeightMax, cutRows, type Shape } from './shapes.js';
 import type { RunCursor } from './run-cursor.js';
 
 /** A chunk of the rows of a layer. Later chunks of the layer have later times. */
-export interface Piece<Row> {
+export interface LayerChunk<Row> {
   readonly rows: readonly Row[];
   /** The layer has no other rows up to this time. `Infinity` for its last chunk. */
   readonly untilMs: number;
 }
 
 /** Returns the next chunk of a layer, or `undefined` at its end. */
-export type Layer<Row> = () => Promise<Piece<Row> | undefined> | Piece<Row> | undefined;
+export type Layer<Row> = () => Promise<LayerChunk<Row> | undefined> | LayerChunk<Row> | undefined;
 
 /** Returns the rank of the last removal of a device, or 0 if there is none. */
 export type RemovalOf = (device: string) => number;
@@ -78,7 +78,7 @@ export async function* mergeLayers<Row>(
   layers: readonly Layer<Row>[],
   pause: () => Promise<void>,
 ): AsyncGenerator<readonly Row[], void> {
-  const heads: (Piece<Row> | undefined)[] = [];
+  const heads: (LayerChunk<Row> | undefined)[] = [];
   for (let fromMs = -Infinity; fromMs < Infinity;) {
     let untilMs = Infinity;
     for (const [at, layer] of layers.entries()) {
@@ -98,7 +98,7 @@ export async function* mergeLayers<Row>(
 
 function sliceHeads<Row>(
   shape: Shape<Row>,
-  heads: readonly (Piece<Row> | undefined)[],
+  heads: readonly (LayerChunk<Row> | undefined)[],
   fromMs: number,
   untilMs: number,
 ): (readonly Row[])[] {
@@ -110,14 +110,14 @@ function sliceHeads<Row>(
 }
 
 /** Joins small chunks and splits large ones, so that each has a good size for a block. */
-export async function* evenPieces<Row>(
+export async function* resizeChunks<Row>(
   shape: Shape<Row>,
-  pieces: AsyncIterable<readonly Row[]>,
+  chunks: AsyncIterable<readonly Row[]>,
 ): AsyncGenerator<readonly Row[], void> {
   let held: (readonly Row[])[] = [];
   let weight = 0;
   const join = (): readonly Row[] => (held.length > 1 ? shape.merge(held) : (held[0] ?? []));
-  for await (const rows of pieces) {
+  for await (const rows of chunks) {
     held.push(rows);
     weight += shape.weigh(rows);
     if (weight < blockWeightMax / 2) continue;

@@ -11,7 +11,7 @@ import type {
   StoreQuery,
   StoreSelection,
 } from '../history-store.js';
-import type { LeaderSeat } from './leader-seat.js';
+import type { LeaderSupervisor } from './leader-seat.js';
 import type { Rewrite } from './rewrite-device.js';
 
 /** The input of a query, with the completeness that `catchUp` promised for it. */
@@ -43,23 +43,23 @@ export const leaderContract = defineService('scalebus.history-keeper', {
 
 /** Creates the handlers that expose this node's leader to other nodes. */
 export function leaderHandlers(
-  seat: LeaderSeat,
+  supervisor: LeaderSupervisor,
   readHeadroom: () => Promise<DiskHeadroom | undefined>,
 ): ServiceHandlers<typeof leaderContract.methods> {
   return {
-    catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
-    compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
-    rewrite: async (rewrite, context) => (await seat.find()).rewrite(rewrite, cancelOf(context)),
+    catchUp: async (range, context) => (await supervisor.find()).catchUp(range, cancelOf(context)),
+    compact: async (_input, context) => (await supervisor.find()).compact(cancelOf(context)),
+    rewrite: async (rewrite, context) => (await supervisor.find()).rewrite(rewrite, cancelOf(context)),
     readRoom: readHeadroom,
-    expectDevices: async (names) => seat.leader?.expectDevices(names),
+    expectDevices: async (names) => supervisor.leader?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>
-      (await seat.find()).listDevices(product, cancelOf(context), promised),
+      (await supervisor.find()).listDevices(product, cancelOf(context), promised),
     summarize: async (query, context) =>
-      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.summarize(query)),
+      (await supervisor.find()).query(cancelOf(context), query.promised, (reader) => reader.summarize(query)),
     readPoints: async (query, context) =>
-      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.readPoints(query)),
+      (await supervisor.find()).query(cancelOf(context), query.promised, (reader) => reader.readPoints(query)),
     readEntries: async (query, context) =>
-      (await seat.find()).query(cancelOf(context), query.promised, (reader) => reader.readEntries(query)),
+      (await supervisor.find()).query(cancelOf(context), query.promised, (reader) => reader.readEntries(query)),
   };
 }
 

@@ -3,11 +3,11 @@ import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
 import type { NodeHealth } from '../../../host/concerns.js';
 import type { Absence } from '../../../host/data-owners.js';
-import type { RecordedEvent, Taken } from '../intake/history-intake.js';
+import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
 import type { OwnTimes } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
 import type { NodeHeadroom } from './machine/disk-headroom.js';
-import type { Keeping } from './machine/plan-job.js';
+import type { HistoryRetention } from './machine/plan-job.js';
 import type { Rewrite } from './rewrite-device.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
@@ -19,13 +19,13 @@ export interface OtherPartition {
 }
 
 /** Dependencies and settings shared by the components of a leader. */
-export interface LeaderParts extends Keeping {
+export interface LeaderParts extends HistoryRetention {
   /** Returns the retention for compaction. During a grace period, it is longer than what queries see. */
-  readonly findStoredKeeping?: (() => Keeping) | undefined;
+  readonly findStoredKeeping?: (() => HistoryRetention) | undefined;
   readonly streams: HistoryStreams;
   /** Returns the periods in which the resource of this history did not exist. */
   readonly listAbsences?: () => readonly Absence[];
-  readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
+  readonly take: (event: RecordedEvent, times: OwnTimes) => EventRows;
   /** Reads the free disk space of the nodes that have the streams. Nodes that do not respond are omitted. */
   readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;
   /** Whether a node of an earlier release could become the leader of this history. */

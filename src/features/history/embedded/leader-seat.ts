@@ -16,7 +16,7 @@ const loadWaitMs = 2000;
  * Runs a `HistoryLeader` on this node while the node is chosen to lead, and starts a new one, with backoff, whenever it
  * fails.
  */
-export class LeaderSeat {
+export class LeaderSupervisor {
   readonly #parts: LeaderParts;
   readonly #changes = new Listeners<void>();
   /** Set while this node is chosen to lead, and cancelled when that ends. */
@@ -24,7 +24,7 @@ export class LeaderSeat {
   /** Chains the terms, so that one starts only after the previous one has ended. */
   #running: Promise<void> = Promise.resolve();
   #leader: HistoryLeader | undefined;
-  #trouble: string | undefined;
+  #errorMessage: string | undefined;
 
   constructor(parts: LeaderParts) {
     this.#parts = parts;
@@ -32,7 +32,7 @@ export class LeaderSeat {
 
   /** Why this node's leader is not running, if it has failed. */
   get trouble(): string | undefined {
-    return this.#trouble;
+    return this.#errorMessage;
   }
 
   /** The leader that is currently running on this node. */
@@ -60,7 +60,7 @@ export class LeaderSeat {
     if (this.#leader !== undefined) return this.#leader;
     throw new ClusterError(
       'unavailable',
-      `history ${streams.history} has no leader now: ${this.#trouble ?? 'it moves'}`,
+      `history ${streams.history} has no leader now: ${this.#errorMessage ?? 'it moves'}`,
     );
   }
 
@@ -73,7 +73,7 @@ export class LeaderSeat {
       let reason: unknown;
       try {
         this.#leader = await HistoryLeader.load(this.#parts);
-        this.#trouble = undefined;
+        this.#errorMessage = undefined;
         clear?.();
         this.#changes.tell();
         reason = await this.#leader.run(term);
@@ -83,7 +83,7 @@ export class LeaderSeat {
       }
       this.#leader = undefined;
       if (this.#term !== term) break;
-      this.#trouble = errorText(reason);
+      this.#errorMessage = errorText(reason);
       const fields = { history: streams.history, error: reason };
       if (tries === quietTries) logger.warn('a history cannot be opened', fields);
       else logger.debug('the leader of a history begins again', fields);
@@ -92,13 +92,13 @@ export class LeaderSeat {
         clear = concerns.raise({
           kind: 'stopped',
           subject: `history ${streams.history}`,
-          message: this.#trouble,
+          message: this.#errorMessage,
           remedy,
         });
       }
       await waitFor(clock, retryDelayMs(backoff, tries), (wake) => term.listen(wake));
     }
-    this.#trouble = undefined;
+    this.#errorMessage = undefined;
     clear?.();
   }
 }

@@ -16,11 +16,11 @@ export interface PageStoreParts {
   /** Called if a stream is not the one that the tables refer to, because it was removed or recreated. */
   readonly onReplaced: (error: unknown) => void;
   readonly onRead: (bytes: number) => void;
-  readonly onLost: (gap: HistoryGap, why: string, table: Table) => void;
+  readonly onLost: (gap: HistoryGap, reason: string, table: Table) => void;
 }
 
 /** Read-ahead hints for the pages after the requested one. */
-export interface Ahead {
+export interface ReadAhead {
   /** The last record that the reader may need. Records up to it are cached if they arrive with the page. */
   readonly last: number;
   /**
@@ -39,7 +39,7 @@ interface Cached {
 /** Estimated heap use of a decoded block or index entry. */
 const itemBytes = 200;
 const readMs = 30_000;
-const damagedMax = 100_000;
+const corruptKeysMax = 100_000;
 /**
  * Fraction of the cache that one read-ahead may fill. Seeking to a record costs as much as reading a megabyte, but
  * queries share the cache, so the fraction is small.
@@ -57,7 +57,7 @@ export class PageStore {
    */
   readonly #indexes: RecordCache<readonly PageRef[]>;
   /** Keys of the corrupt records that were already reported. */
-  readonly #damaged = new Set<string>();
+  readonly #corruptKeys = new Set<string>();
 
   constructor(parts: PageStoreParts) {
     this.#parts = parts;
@@ -79,7 +79,7 @@ export class PageStore {
   }
 
   /** Reads the blocks of a page. See `#read` for corrupt records. */
-  async page(table: Table, ref: PageRef, ahead: Ahead): Promise<readonly Block[]> {
+  async page(table: Table, ref: PageRef, ahead: ReadAhead): Promise<readonly Block[]> {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
     const record = await this.#read(table, ref.sequence, ahead, gap);
     if (record === undefined) return [];
@@ -90,26 +90,26 @@ export class PageStore {
    * Reads a record. The first reader of a corrupt record gets the error `damaged`, because its result has no note about
    * the loss. Later readers get `undefined`, and continue without it.
    */
-  async #read(table: Table, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
+  async #read(table: Table, sequence: number, ahead: ReadAhead, gap: HistoryGap): Promise<Cached | undefined> {
     const { shelf } = table;
     const key = `${shelf} ${sequence}`;
     const record = this.#cache.get(key) ?? (await this.#fetch(shelf, sequence, ahead));
-    if (record !== undefined || this.#damaged.has(key)) return record;
-    if (this.#damaged.size >= damagedMax) this.#damaged.clear();
-    this.#damaged.add(key);
-    const why = `record ${sequence} of stream ${this.#parts.streams.nameOf(shelf)} is damaged`;
-    this.#parts.onLost(gap, why, table);
-    throw new ClusterError('damaged', `${why}; ask again for an answer without it`);
+    if (record !== undefined || this.#corruptKeys.has(key)) return record;
+    if (this.#corruptKeys.size >= corruptKeysMax) this.#corruptKeys.clear();
+    this.#corruptKeys.add(key);
+    const reason = `record ${sequence} of stream ${this.#parts.streams.nameOf(shelf)} is damaged`;
+    this.#parts.onLost(gap, reason, table);
+    throw new ClusterError('damaged', `${reason}; ask again for an answer without it`);
   }
 
-  async #fetch(shelf: Shelf, sequence: number, { last, needed }: Ahead): Promise<Cached | undefined> {
+  async #fetch(shelf: Shelf, sequence: number, { last, needed }: ReadAhead): Promise<Cached | undefined> {
     const { streams, ids, clock, onReplaced } = this.#parts;
     const stream = streams.nameOf(shelf);
     const from = { kind: 'sequence', sequence } as const;
     const before = this.#findEnd(shelf, sequence, needed);
     const request = { stream, from, patterns: undefined, untilNow: false, before, id: ids[shelf] };
     let source: ChunkSource | undefined;
-    let wanted: Cached | undefined;
+    let requested: Cached | undefined;
     try {
       source = await streams.streams.hostOf(stream).read(request);
       for (let next = sequence; next < before;) {
@@ -118,11 +118,11 @@ export class PageStore {
         if (chunk === undefined || (first?.kind === 'gap' && first.reason === 'removed')) {
           throw new ClusterError('unavailable', `stream ${stream} has changed during the work; try again`);
         }
-        const found = this.#keepChunk(shelf, chunk, sequence, last);
-        wanted ??= found;
+        const found = this.#cacheChunk(shelf, chunk, sequence, last);
+        requested ??= found;
         next = chunk.next;
       }
-      return wanted;
+      return requested;
     } catch (error) {
       if (readField(error, 'code') === 'not-found') onReplaced(error);
       throw error;
@@ -144,9 +144,9 @@ export class PageStore {
   }
 
   /** Caches the records of a chunk up to `last`. Returns the one with `sequence`, if the chunk has it. */
-  #keepChunk(shelf: Shelf, chunk: Chunk, sequence: number, last: number): Cached | undefined {
+  #cacheChunk(shelf: Shelf, chunk: Chunk, sequence: number, last: number): Cached | undefined {
     const { streams } = this.#parts.streams;
-    let wanted: Cached | undefined;
+    let requested: Cached | undefined;
     const cursor = new RecordCursor();
     for (const batch of chunk.batches) {
       if (batch.kind === 'gap') continue;
@@ -161,10 +161,10 @@ export class PageStore {
         const record = { bytes: value.length < value.buffer.byteLength ? new Uint8Array(value) : value };
         this.#parts.onRead(value.length);
         this.#cache.set(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);
-        if (cursor.sequence === sequence) wanted = record;
+        if (cursor.sequence === sequence) requested = record;
       }
     }
-    return wanted;
+    return requested;
   }
 
   #weigh<Item>(shelf: Shelf, sequence: number, items: readonly Item[]): readonly Item[] {

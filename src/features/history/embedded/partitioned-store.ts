@@ -39,9 +39,9 @@ export class PartitionedStore implements HistoryStore {
         needed.size === 0 || needed.has(index) ? store.catchUp(range, cancel) : undefined,
       ),
     );
-    const answers = partitions.filter((answer) => answer !== undefined);
-    const completeUntilMs = Math.min(...answers.map((answer) => answer.completeUntilMs));
-    const notes = [...new Set(answers.flatMap((answer) => answer.notes ?? []))];
+    const results = partitions.filter((result) => result !== undefined);
+    const completeUntilMs = Math.min(...results.map((result) => result.completeUntilMs));
+    const notes = [...new Set(results.flatMap((result) => result.notes ?? []))];
     return { completeUntilMs, partitions, ...(notes.length > 0 && { notes }) };
   }
 

@@ -7,7 +7,7 @@ import type { HistoryStreams } from './history-streams.js';
 import type { leaderContract } from './leader-contract.js';
 import type { NodeHeadroom } from './machine/disk-headroom.js';
 
-const answerMs = 2000;
+const responseTimeoutMs = 2000;
 
 /**
  * Fetches the free disk space of the nodes that have a history's streams. An unreachable node is omitted, so that it
@@ -20,14 +20,21 @@ export async function readHeadrooms(
 ): Promise<readonly NodeHeadroom[]> {
   const { clock, logger } = host.environment;
   const { history } = streams;
-  const ask = async (node: string): Promise<DiskHeadroom | undefined> => {
+  const fetchHeadroom = async (node: string): Promise<DiskHeadroom | undefined> => {
     if (node === host.name) return host.storage?.readHeadroom?.();
     // Detach from the current RPC call, because the work outlives the `compact` call that started it.
-    return outsideCalls(() => client.readRoom(undefined, { node, instanceId: streams.id, timeoutMs: answerMs }));
+    return outsideCalls(() =>
+      client.readRoom(undefined, { node, instanceId: streams.id, timeoutMs: responseTimeoutMs }),
+    );
   };
   const headrooms = streams.findReplicas().map(async (node) => {
     try {
-      const headroom = await within(clock, answerMs, ask(node), `the disk of node ${node} does not answer`);
+      const headroom = await within(
+        clock,
+        responseTimeoutMs,
+        fetchHeadroom(node),
+        `the disk of node ${node} does not answer`,
+      );
       return headroom === undefined ? [] : [{ ...headroom, node }];
     } catch (error) {
       logger.debug('a history does not know the free disk space of a node', { history, node, error });

@@ -11,9 +11,9 @@ import { decodeHours, mergeHours } from '../blocks/hour-block.js';
 import type { DeviceRange } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
 import { HourBuilder } from './hour-builder.js';
-import { evenPieces, type Layer, mergeLayers } from './layers.js';
+import { resizeChunks, type Layer, mergeLayers } from './layers.js';
 import { dayMs, type Manifest, noDay, type Shelf, type Space, type Table } from './machine/manifest.js';
-import { firstKeptDay, rewrittenRank } from './machine/plan-job.js';
+import { firstRetainedDay, rewrittenRank } from './machine/plan-job.js';
 import { type RunCursor, wholeRun } from './run-cursor.js';
 import type { JobParts } from './run-job.js';
 import { entriesShape, readingsShape } from './shapes.js';
@@ -60,14 +60,14 @@ export function devicesOfRewrite({ source, target, from, to }: Rewrite): readonl
  * it still retains readings of those days, or has not summarized them yet.
  */
 export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay }: Manifest): void {
-  const isStillKept = firstKeptDay(nowMs, keepMs) < goneBeforeDay;
+  const isStillRetained = firstRetainedDay(nowMs, keepMs) < goneBeforeDay;
   const isNeeded = ({ space, shelf, first }: Table): boolean =>
-    space === 'readings' && first.day < goneBeforeDay && (shelf === 'young' || isStillKept);
+    space === 'readings' && first.day < goneBeforeDay && (shelf === 'young' || isStillRetained);
   if (goneBeforeDay <= view.manifest.goneBeforeDay || !view.manifest.tables.some(isNeeded)) return;
-  const why = `only the partition of the target has single readings before ${timeToText(goneBeforeDay * dayMs)}`;
+  const reason = `only the partition of the target has single readings before ${timeToText(goneBeforeDay * dayMs)}`;
   throw new ClusterError(
     'overloaded',
-    `${why}, so nothing was moved: try again when they are deleted, or export and import`,
+    `${reason}, so nothing was moved: try again when they are deleted, or export and import`,
   );
 }
 
@@ -164,7 +164,7 @@ export class DeviceRewriter {
       const cursors = openCursors(input, 'readings', shelf, day).filter(({ table }) => (table?.rank ?? 0) > aboveRank);
       layers.push(...(await view.readingLayers(cursors, { day, device })));
     }
-    for await (const columns of evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause))) {
+    for await (const columns of resizeChunks(readingsShape, mergeLayers(readingsShape, layers, pause))) {
       const left = without === undefined ? columns : columns.flatMap((column) => cutColumn(column, without));
       if (left.length > 0) yield left;
     }
@@ -179,7 +179,7 @@ export class DeviceRewriter {
       const cursors = [...openCursors(input, 'entries', 'days', day), ...openCursors(input, 'entries', 'young', day)];
       layers.push(...(await view.entryLayers(cursors, { day, device }, 'entries')));
     }
-    for await (const entries of evenPieces(entriesShape, mergeLayers(entriesShape, layers, pause))) {
+    for await (const entries of resizeChunks(entriesShape, mergeLayers(entriesShape, layers, pause))) {
       yield entriesShape.merge([
         entries.map(({ timeMs, kind, name, value }) => ({ device: target, timeMs, kind, name, value })),
       ]);
@@ -204,15 +204,15 @@ export class DeviceRewriter {
    */
   async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
     if (blocks.length <= 1 && !isCut) return blocks[0];
-    if (blocks.length > 1) checkApart(blocks);
+    if (blocks.length > 1) checkDisjoint(blocks);
     const { without } = this.#rewrite;
     let left = 0;
-    const stays = (property: string, summary: Summary): boolean => {
+    const shouldKeep = (property: string, summary: Summary): boolean => {
       if (without !== undefined && isInRange(property, summary, without)) return false;
       left += 1;
       return true;
     };
-    const bytes = await finishWithPauses(mergeHours(blocks, stays), this.#parts.pause);
+    const bytes = await finishWithPauses(mergeHours(blocks, shouldKeep), this.#parts.pause);
     return left === 0 ? undefined : bytes;
   }
 
@@ -234,9 +234,9 @@ type Without = NonNullable<Rewrite['without']>;
 
 function cutColumn(column: Column, { fromMs, toMs, properties }: Without): readonly Column[] {
   if (!isSelected(column.property, properties)) return [column];
-  const stays = column.timesMs.map((timeMs) => timeMs < fromMs || timeMs >= toMs);
-  const timesMs = column.timesMs.filter((_, at) => stays[at]);
-  return timesMs.length === 0 ? [] : [{ ...column, timesMs, values: column.values.filter((_, at) => stays[at]) }];
+  const shouldKeep = column.timesMs.map((timeMs) => timeMs < fromMs || timeMs >= toMs);
+  const timesMs = column.timesMs.filter((_, at) => shouldKeep[at]);
+  return timesMs.length === 0 ? [] : [{ ...column, timesMs, values: column.values.filter((_, at) => shouldKeep[at]) }];
 }
 
 /** Whether a summary lies within the range. Throws `invalid-options` if it only partly does. */
@@ -251,7 +251,7 @@ function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toM
  * Throws `invalid-options` if two summaries overlap in time. They might include the same readings, which would then
  * count twice.
  */
-function checkApart(blocks: readonly Uint8Array[]): void {
+function checkDisjoint(blocks: readonly Uint8Array[]): void {
   const known = new Map<string, readonly Summary[]>();
   for (const block of blocks) {
     for (const { property, summaries } of decodeHours(block, undefined, ['count'])) {

@@ -12,7 +12,7 @@ import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
 import { leaderContract, leaderHandlers } from './leader-contract.js';
 import type { LeaderParts } from './leader-parts.js';
-import { LeaderSeat } from './leader-seat.js';
+import { LeaderSupervisor } from './leader-seat.js';
 import type { HistoryPartition } from './partitions.js';
 import { readHeadrooms } from './read-headrooms.js';
 import { createStoreMetrics } from './store-metrics.js';
@@ -63,7 +63,7 @@ async function start(
   const older = watchOlderNodes(host, name);
   const listAbsences = (): readonly Absence[] =>
     dataOwnersOf(host).source?.listAbsences(`history/${settings.name}`) ?? [];
-  const seat = new LeaderSeat({
+  const supervisor = new LeaderSupervisor({
     listAbsences,
     streams,
     keepMs,
@@ -79,11 +79,11 @@ async function start(
     concerns: healthOf(host),
     metrics: partition?.metrics ?? createStoreMetrics(metrics, name),
   });
-  const handlers = leaderHandlers(seat, async () => host.storage?.readHeadroom?.());
+  const handlers = leaderHandlers(supervisor, async () => host.storage?.readHeadroom?.());
   const registration = rpc.register(leaderContract, handlers, { id: name });
   const findLeader = (): string => chooseLeader(host, name, running.directory.find(streams.nameOf('inbox'))?.home);
   let isStopped = false;
-  const choose = (): void => seat.choose(!isStopped && findLeader() === host.name);
+  const choose = (): void => supervisor.choose(!isStopped && findLeader() === host.name);
   const chooseOutside = (): void => void outsideCalls(async () => choose());
   const unlisten = running.streams.listen(chooseOutside);
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
@@ -92,13 +92,13 @@ async function start(
   const hideLag = lagsOf(host).add(() => {
     const log = running.streams.local?.findLog(streams.nameOf('inbox'));
     if (log === undefined || findLeader() !== host.name) return [];
-    return [{ kind: 'history', name, ...findLogLag(log, seat.leader?.position ?? log.first, clock) }];
+    return [{ kind: 'history', name, ...findLogLag(log, supervisor.leader?.position ?? log.first, clock) }];
   });
-  const parts = { self: host.name, streams, seat, client, findLeader, clock, logger };
+  const parts = { self: host.name, streams, seat: supervisor, client, findLeader, clock, logger };
   return {
     store: new EmbeddedStore({ ...parts, hasOlderNode: older.isRunning }),
     streams,
-    trouble: () => seat.trouble,
+    trouble: () => supervisor.trouble,
     stop: async (reason) => {
       isStopped = true;
       unlisten();

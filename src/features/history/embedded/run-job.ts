@@ -1,5 +1,5 @@
 import { must } from '../../../base/assert.js';
-import { evenPieces, findBlock, type Layer, mergeLayers } from './layers.js';
+import { resizeChunks, findBlock, type Layer, mergeLayers } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
 import {
   type BlockKey,
@@ -15,7 +15,7 @@ import {
   type TableLabel,
   tablesToRuns,
 } from './machine/manifest.js';
-import { firstKeptDay, type Job, type Keeping } from './machine/plan-job.js';
+import { firstRetainedDay, type Job, type HistoryRetention } from './machine/plan-job.js';
 import { entriesShape, readingsShape, type Shape } from './shapes.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
@@ -24,7 +24,7 @@ import type { Column } from '../blocks/columns.js';
 import { encodeCompleteHours, isComplete } from '../blocks/hour-block.js';
 import { encodeReference } from '../blocks/reading-block.js';
 
-export interface JobParts extends WriterParts, Keeping {
+export interface JobParts extends WriterParts, HistoryRetention {
   /** A view without the in-memory buffers, because a job only applies committed removals. */
   readonly view: StoreView;
   readonly nowMs: number;
@@ -46,21 +46,21 @@ export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<Ma
   if (kind === 'move') return { moved: await moveTables(tables, parts) };
   if (kind === 'expire') {
     const readings = tables.filter(({ space }) => space === 'readings');
-    return { removed: tables, goneBeforeDay: readings.reduce((most, { last }) => Math.max(most, last.day + 1), noDay) };
+    return { removed: tables, goneBeforeDay: readings.reduce((max, { last }) => Math.max(max, last.day + 1), noDay) };
   }
   const { space, shelf } = must(tables[0], 'a table of the job');
-  const level = tables.reduce((most, table) => Math.max(most, table.level), 0) + 1;
+  const level = tables.reduce((max, table) => Math.max(max, table.level), 0) + 1;
   const label: TableLabel = {
     space,
     ...(kind === 'settle' ? { shelf: 'days', level: 0 } : { shelf, level }),
-    rank: tables.reduce((most, { rank }) => Math.max(most, rank), 0),
+    rank: tables.reduce((max, { rank }) => Math.max(max, rank), 0),
     purged: parts.view.manifest.rank,
-    sinceMs: tables.reduce((least, { sinceMs }) => Math.min(least, sinceMs), Infinity),
+    sinceMs: tables.reduce((min, { sinceMs }) => Math.min(min, sinceMs), Infinity),
   };
   if (kind === 'settle' && space === 'readings') {
     return { removed: tables, ...(await settleReadings(tables, label, parts)) };
   }
-  const firstDay = kind === 'settle' ? firstKeptDay(parts.nowMs, parts.keepMs) : noDay;
+  const firstDay = kind === 'settle' ? firstRetainedDay(parts.nowMs, parts.keepMs) : noDay;
   return { removed: tables, added: await mergeTables(tables, label, firstDay, parts) };
 }
 
@@ -85,7 +85,7 @@ async function mergeTables(
   const cursors = openCursors(tables, parts);
   const writer = new TableWriter(parts, label);
   const write = async <Row>(key: BlockKey, shape: Shape<Row>, layers: readonly Layer<Row>[]): Promise<void> => {
-    for await (const rows of evenPieces(shape, mergeLayers(shape, layers, pause))) {
+    for await (const rows of resizeChunks(shape, mergeLayers(shape, layers, pause))) {
       await writer.addRows(key, shape, rows);
       await pause();
     }
@@ -117,13 +117,13 @@ async function mergeTables(
  */
 async function settleReadings(tables: readonly Table[], label: TableLabel, parts: JobParts): Promise<ManifestChange> {
   const { view, pause, nowMs } = parts;
-  const firstDay = firstKeptDay(nowMs, parts.keepSummariesMs);
-  const firstReadingsDay = firstKeptDay(nowMs, parts.keepMs);
+  const firstDay = firstRetainedDay(nowMs, parts.keepSummariesMs);
+  const firstReadingsDay = firstRetainedDay(nowMs, parts.keepMs);
   const range = {
     ...wholeRun,
-    last: { day: tables.reduce((most, { last }) => Math.max(most, last.day), noDay) + 1, device: '' },
+    last: { day: tables.reduce((max, { last }) => Math.max(max, last.day), noDay) + 1, device: '' },
   };
-  const startDay = tables.reduce((least, { first }) => Math.min(least, first.day), Infinity);
+  const startDay = tables.reduce((min, { first }) => Math.min(min, first.day), Infinity);
   const settled = view.cursors('readings', 'days', startDay, range);
   const summarized = view.cursors('hours', 'hours', startDay, range);
   const again = openCursors(tables, parts);
@@ -135,11 +135,11 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const young = await view.readingLayers(holders, key);
     if (young.length === 0) continue;
     const isGone = key.day < view.manifest.goneBeforeDay;
-    const isKept = key.day >= firstReadingsDay;
+    const isRetained = key.day >= firstReadingsDay;
     const older = isGone ? [] : await view.readingLayers(settled, key);
     const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
     const builder = new HourBuilder(isGone ? stored : undefined, pause);
-    const target = { key, writer: isKept ? readings : undefined, builder, parts };
+    const target = { key, writer: isRetained ? readings : undefined, builder, parts };
     // If the older readings exist only in a complete block of summaries, they must be written again.
     const bytes =
       older.length === 0 || isComplete(stored)
@@ -148,7 +148,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }
-    if (!isKept) goneBeforeDay = key.day + 1;
+    if (!isRetained) goneBeforeDay = key.day + 1;
     if (builder.refused === 0) continue;
     parts.onTooLate(builder.refused);
     gaps = joinGaps([...gaps, gapOfDays(key.day, key.day, 'too-late')]);
@@ -170,13 +170,13 @@ async function writeDay(
   { key, writer, builder, parts }: DayTarget,
   layers: readonly Layer<Column>[],
 ): Promise<Uint8Array | undefined> {
-  const pieces = mergeReadings(layers, parts);
+  const chunks = mergeReadings(layers, parts);
   // No reference on a day whose readings were deleted, because its summaries include other readings too.
   let mayRefer = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
-  for (let piece = await pieces.next(); piece.done !== true; mayRefer = false) {
-    const columns = piece.value;
-    piece = await pieces.next();
-    const complete = mayRefer && piece.done === true ? encodeCompleteHours(columns) : undefined;
+  for (let chunk = await chunks.next(); chunk.done !== true; mayRefer = false) {
+    const columns = chunk.value;
+    chunk = await chunks.next();
+    const complete = mayRefer && chunk.done === true ? encodeCompleteHours(columns) : undefined;
     if (complete !== undefined) {
       await writer?.add({ ...key, ...readingsShape.times(columns), bytes: encodeReference() });
       return complete;
@@ -202,7 +202,7 @@ async function writeLate(
 }
 
 function mergeReadings(layers: readonly Layer<Column>[], { pause }: JobParts): AsyncGenerator<readonly Column[], void> {
-  return evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause));
+  return resizeChunks(readingsShape, mergeLayers(readingsShape, layers, pause));
 }
 
 function openCursors(tables: readonly Table[], { view }: JobParts): readonly RunCursor[] {

@@ -56,7 +56,7 @@ export async function runPartitions(
       all.map(({ store }) => store),
       indexOf,
     ),
-    trouble: () => all.map((one) => one.trouble()).find((trouble) => trouble !== undefined),
+    trouble: () => all.map((one) => one.trouble()).find((errorMessage) => errorMessage !== undefined),
     stop,
   };
 }

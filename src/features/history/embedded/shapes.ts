@@ -57,7 +57,7 @@ export const entriesShape: Shape<HistoryEntry> = {
   tiedMax: Infinity,
   encode: (entries) => encodeEntries(entries),
   decode: (bytes) => decodeEntries(bytes),
-  merge: (layers) => dropRepetitions(layers.flat().toSorted(compareEntries)),
+  merge: (layers) => dropDuplicates(layers.flat().toSorted(compareEntries)),
   slice: (entries, fromMs, toMs) => entries.filter(({ timeMs }) => timeMs >= fromMs && timeMs < toMs),
   weigh: (entries) => entries.reduce((sum, entry) => sum + weighEntry(entry), 0),
   times: (entries) => ({ firstMs: entries[0]?.timeMs ?? Infinity, lastMs: entries.at(-1)?.timeMs ?? -Infinity }),
@@ -92,7 +92,7 @@ export function compareEntries(left: HistoryEntry, right: HistoryEntry): number 
  * Removes duplicate entries. An entry can arrive twice, for example when an edge sends it directly and again from its
  * stream.
  */
-function dropRepetitions(sorted: readonly HistoryEntry[]): readonly HistoryEntry[] {
+function dropDuplicates(sorted: readonly HistoryEntry[]): readonly HistoryEntry[] {
   const seen = new Set<string>();
 
   return sorted.filter((entry, at) => {

@@ -10,13 +10,13 @@ import { type Layer, mergeLayers, rowsToLayer } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
 import { type BlockKey, compareKeys, dayMs, dayOf, type Space, type Table } from './machine/manifest.js';
 import { findFirst, type PageRef } from './machine/pages.js';
-import { firstKeptDay, type Keeping } from './machine/plan-job.js';
+import { firstRetainedDay, type HistoryRetention } from './machine/plan-job.js';
 import { entriesShape, readingsShape } from './shapes.js';
 import { SummaryGroup } from './summary-group.js';
 import type { RunCursor, RunRange } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 
-export interface ReaderParts extends Keeping {
+export interface ReaderParts extends HistoryRetention {
   /**
    * Returns the latest view. Each step of a query takes a new one, so that a slow reader does not depend on replaced
    * tables.
@@ -66,7 +66,7 @@ export class StoreReader {
   async *readPoints(selection: StoreSelection): AsyncGenerator<readonly HistoryPoint[], void> {
     const { fromMs, toMs, properties } = selection;
     const { pause, nowMs, keepMs } = this.#parts;
-    const days = await listDays(this.#parts.view(), 'readings', selection, firstKeptDay(nowMs, keepMs));
+    const days = await listDays(this.#parts.view(), 'readings', selection, firstRetainedDay(nowMs, keepMs));
     for (const device of selection.devices) {
       for (const day of days) {
         const view = this.#parts.view();
@@ -92,16 +92,16 @@ export class StoreReader {
   async *readEntries(query: StoreEntryQuery): AsyncGenerator<readonly HistoryEntry[], void> {
     const { fromMs, toMs, kinds, name, devices } = query;
     const { pause, nowMs, keepMs } = this.#parts;
-    const wanted = devices && new Set(devices);
-    const isWanted = (entry: HistoryEntry): boolean =>
-      kinds.includes(entry.kind) && (name ?? entry.name) === entry.name && wanted?.has(entry.device) !== false;
+    const requested = devices && new Set(devices);
+    const matches = (entry: HistoryEntry): boolean =>
+      kinds.includes(entry.kind) && (name ?? entry.name) === entry.name && requested?.has(entry.device) !== false;
     const byDevice = devices !== undefined && devices.length <= mergedDevicesMax;
     const [space, keys] = byDevice ? (['entries', devices] as const) : (['timeline', ['']] as const);
     for (const day of await listDays(
       this.#parts.view(),
       space,
       { devices: keys, fromMs, toMs },
-      firstKeptDay(nowMs, keepMs),
+      firstRetainedDay(nowMs, keepMs),
     )) {
       const view = this.#parts.view();
       const layers: Layer<HistoryEntry>[] = [];
@@ -111,13 +111,17 @@ export class StoreReader {
       }
       for (const fresh of view.fresh) {
         const all = fresh.days.get(day)?.entries ?? new Map<string, HistoryEntry[]>();
-        const kept = (byDevice ? keys : [...all.keys()]).filter((device) => view.freshOf(device).includes(fresh));
-        const lists = kept.map((device) => entriesShape.slice(all.get(device) ?? [], fromMs, toMs).filter(isWanted));
+        const validDevices = (byDevice ? keys : [...all.keys()]).filter((device) =>
+          view.freshOf(device).includes(fresh),
+        );
+        const lists = validDevices.map((device) =>
+          entriesShape.slice(all.get(device) ?? [], fromMs, toMs).filter(matches),
+        );
         layers.push(rowsToLayer(entriesShape, entriesShape.merge(lists)));
         await pause();
       }
       for await (const entries of mergeLayers(entriesShape, layers, pause)) {
-        yield* toBatches(entriesShape.slice(entries, fromMs, toMs).filter(isWanted), () => 32);
+        yield* toBatches(entriesShape.slice(entries, fromMs, toMs).filter(matches), () => 32);
       }
     }
   }
@@ -208,7 +212,7 @@ export class StoreReader {
    */
   async #planSummaries(query: StoreQuery): Promise<readonly number[]> {
     const view = this.#parts.view();
-    const firstDay = firstKeptDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
+    const firstDay = firstRetainedDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
     const days = findFreshDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
     const { costFactor = 1 } = query;

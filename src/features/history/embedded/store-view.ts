@@ -11,12 +11,12 @@ import type { PageStore } from './page-store.js';
 import { RunCursor, type RunRange, wholeRun } from './run-cursor.js';
 
 /** Lookup structures derived from a manifest, which all views of it share. */
-interface Arranged {
+interface ManifestIndex {
   readonly runs: Map<string, readonly (readonly Table[])[]>;
   readonly removals: ReadonlyMap<string, number>;
 }
 
-const arranged = new WeakMap<Manifest, Arranged>();
+const manifestIndexes = new WeakMap<Manifest, ManifestIndex>();
 
 /** A read view of a history: the tables of one commit, plus the in-memory buffers with newer data. */
 export class StoreView {
@@ -24,20 +24,18 @@ export class StoreView {
   /** The in-memory buffers, oldest first. */
   readonly fresh: readonly FreshData[];
   readonly pages: PageStore;
-  readonly #arranged: Arranged;
+  readonly #index: ManifestIndex;
 
   constructor(manifest: Manifest, fresh: readonly FreshData[], pages: PageStore) {
     this.manifest = manifest;
     this.fresh = fresh;
     this.pages = pages;
-    this.#arranged = arranged.get(manifest) ?? { runs: new Map(), removals: new Map(manifest.removals) };
-    arranged.set(manifest, this.#arranged);
+    this.#index = manifestIndexes.get(manifest) ?? { runs: new Map(), removals: new Map(manifest.removals) };
+    manifestIndexes.set(manifest, this.#index);
   }
 
   readonly removalOf: RemovalOf = (device) => {
-    return this.fresh.some(({ removed }) => removed.has(device))
-      ? Infinity
-      : (this.#arranged.removals.get(device) ?? 0);
+    return this.fresh.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);
   };
 
   /** Returns the buffers whose data for this device was not voided by a later removal. */
@@ -66,9 +64,9 @@ export class StoreView {
   cursors(space: Space, shelf: Shelf, firstDay: number, range: RunRange): readonly RunCursor[] {
     const key = `${space} ${shelf}`;
     const runs =
-      this.#arranged.runs.get(key) ??
+      this.#index.runs.get(key) ??
       tablesToRuns(this.manifest.tables.filter((table) => table.space === space && table.shelf === shelf));
-    this.#arranged.runs.set(key, runs);
+    this.#index.runs.set(key, runs);
     return runs
       .filter((run) => run.some(({ first, last }) => first.day <= range.last.day && last.day >= firstDay))
       .map((run) => new RunCursor(this.pages, run, range));

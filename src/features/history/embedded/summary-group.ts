@@ -7,7 +7,7 @@ import { checkMeters, historyLimits } from '../machine/query-cost.js';
  * Number of buffered summaries at which they are passed on, about a megabyte. Every minor garbage collection copies
  * them while the node is paused.
  */
-const heldMax = 4096;
+const bufferedMax = 4096;
 
 /**
  * A group of devices that are summarized together, day by day. Their summaries are passed on in parts, so that memory
@@ -16,7 +16,7 @@ const heldMax = 4096;
 export class SummaryGroup {
   readonly devices: readonly string[];
   readonly summarizers: readonly DeviceSummarizer[];
-  #held = 0;
+  #buffered = 0;
 
   constructor(devices: readonly string[], query: StoreQuery) {
     this.devices = devices;
@@ -25,8 +25,8 @@ export class SummaryGroup {
 
   /** Adds to the count of buffered summaries. Returns true when it is time to call `take`. */
   count(summaries: number): boolean {
-    this.#held += summaries;
-    return this.#held >= heldMax;
+    this.#buffered += summaries;
+    return this.#buffered >= bufferedMax;
   }
 
   /**
@@ -48,7 +48,7 @@ export class SummaryGroup {
    */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;
-    if (this.#held > valuesMax) {
+    if (this.#buffered > valuesMax) {
       const hint = 'select fewer properties, or choose a longer `every`';
       throw new ClusterError('too-large', `the query needs more than ${valuesMax} values at one time: ${hint}`);
     }
@@ -58,7 +58,7 @@ export class SummaryGroup {
       if (summarizer.summaries > 0) for (const item of summarizer.take()) items.push(item);
       meters += summarizer.meters;
     }
-    this.#held = 0;
+    this.#buffered = 0;
     checkMeters(meters, this.devices.length);
     return items;
   }

@@ -14,7 +14,7 @@ export interface WriterParts {
   readonly append: (shelf: Shelf, bytes: Uint8Array) => Promise<number>;
   /** Returns the total bytes appended to the shelf so far. */
   readonly offsetOf: (shelf: Shelf) => number;
-  readonly onLost: (gap: HistoryGap, why: string) => void;
+  readonly onLost: (gap: HistoryGap, reason: string) => void;
 }
 
 /** Does a dry run of `write`, with an `append` that stores nothing, and returns the bytes that it would write. */
@@ -61,19 +61,19 @@ export class TableWriter {
 
   async addRows<Row>(key: BlockKey, shape: Shape<Row>, rows: readonly Row[]): Promise<void> {
     const { firstMs, lastMs } = shape.times(rows);
-    const kept = firstMs === lastMs ? rows.slice(0, shape.tiedMax) : rows;
-    if (kept.length < rows.length) {
-      const why = `${key.device} has more than ${shape.tiedMax} ${this.#label.space} in one millisecond`;
-      this.#parts.onLost({ fromMs: firstMs, toMs: lastMs + 1, reason: 'lost' }, why);
+    const storable = firstMs === lastMs ? rows.slice(0, shape.tiedMax) : rows;
+    if (storable.length < rows.length) {
+      const reason = `${key.device} has more than ${shape.tiedMax} ${this.#label.space} in one millisecond`;
+      this.#parts.onLost({ fromMs: firstMs, toMs: lastMs + 1, reason: 'lost' }, reason);
     }
-    await this.add({ day: key.day, device: key.device, firstMs, lastMs, bytes: shape.encode(kept) });
+    await this.add({ day: key.day, device: key.device, firstMs, lastMs, bytes: shape.encode(storable) });
   }
 
   async add(block: Block): Promise<void> {
     const { sizes, today, onLost } = this.#parts;
     if (block.bytes.length > blockBytesMax) {
-      const why = `the ${this.#label.space} of ${block.device || 'all devices'} at one time take more than 15 MiB`;
-      return onLost({ fromMs: block.firstMs, toMs: block.lastMs + 1, reason: 'lost' }, why);
+      const reason = `the ${this.#label.space} of ${block.device || 'all devices'} at one time take more than 15 MiB`;
+      return onLost({ fromMs: block.firstMs, toMs: block.lastMs + 1, reason: 'lost' }, reason);
     }
     const day = this.#day ?? block.day;
     if (day !== block.day || this.#pageBytes >= sizes.pageBytes) {
@@ -98,8 +98,8 @@ export class TableWriter {
     const [first, last] = [this.#blocks[0], this.#blocks.at(-1)];
     if (first === undefined || last === undefined) return;
     const bytes = blocksToPage(this.#blocks);
-    const firstMs = this.#blocks.reduce((least, block) => Math.min(least, block.firstMs), Infinity);
-    const lastMs = this.#blocks.reduce((most, block) => Math.max(most, block.lastMs), -Infinity);
+    const firstMs = this.#blocks.reduce((min, block) => Math.min(min, block.firstMs), Infinity);
+    const lastMs = this.#blocks.reduce((max, block) => Math.max(max, block.lastMs), -Infinity);
     const ref = {
       day: first.day,
       firstDevice: first.device,

@@ -8,13 +8,13 @@ const periodMs = 5000;
 const warnShare = 0.75;
 
 /** Raises a warning on the inbox's leader before the inbox is full. Returns a function that stops watching. */
-export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: NodeHealth): CancelTimer {
+export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, health: NodeHealth): CancelTimer {
   let clear: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {
     const log = streams.streams.local?.findLog(streams.nameOf('inbox'));
     const share = log === undefined ? 0 : log.bytesFrom(log.first) / bytesMax;
     if (share < warnShare) return clear?.();
-    clear = concerns.raise({
+    clear = health.raise({
       kind: 'at-risk',
       subject: `the inbox of history ${streams.history}`,
       message: `It has ${Math.min(100, Math.floor(share * 100))} % of its ${bytesMax} bytes. A full inbox refuses reports and writes.`,

@@ -16,7 +16,7 @@ type Rows = TableHead['sample'];
 
 /** Number of lines that are searched for the header, and for sample rows below it. */
 export const headLines = 100;
-const usualDelimiters = [',', ';', '\t', '|'];
+const defaultDelimiters = [',', ';', '\t', '|'];
 /** Matches one line. A line break inside a short quoted cell does not end the line. */
 const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^\r\n"]+|")*(?:\r\n|\r|\n|$)/g;
 
@@ -26,7 +26,7 @@ const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^
  */
 export function findHeader(head: string, { delimiter: given, timeColumn = [] }: FileOptions): Header | undefined {
   const lines = (head.match(linePattern) ?? []).slice(0, headLines);
-  const delimiters = given === undefined ? usualDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
+  const delimiters = given === undefined ? defaultDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
   const tables = delimiters.map((delimiter) => ({
     delimiter,
     rows: withIndexTitle(lines.map((line) => split(line, delimiter))),
@@ -95,22 +95,23 @@ function canBeHeader(cells: readonly string[]): boolean {
  * that looks like most rows with a date.
  */
 function findAboveDates(rows: Rows): number {
-  const places = rows.map((cells) => cells.findIndex(isDateCell));
-  const dated = rows.filter((_, index) => places[index] !== -1);
-  const usual = dated[Math.floor(dated.length / 2)] ?? [];
-  const place = usual.findIndex(isDateCell);
+  const dateIndexes = rows.map((cells) => cells.findIndex(isDateCell));
+  const dated = rows.filter((_, index) => dateIndexes[index] !== -1);
+  const typicalRow = dated[Math.floor(dated.length / 2)] ?? [];
+  const dateIndex = typicalRow.findIndex(isDateCell);
   const width = Math.min(
     ...dated
       .slice(Math.floor(dated.length / 2))
-      .filter((cells) => isDateCell(cells[place] ?? ''))
+      .filter((cells) => isDateCell(cells[dateIndex] ?? ''))
       .map(countFilled),
   );
   let block: number[] = [];
   for (const [index, cells] of rows.entries()) {
-    if (place >= 0 && places[index] === place && block.length > 0) return chooseHeader(rows, block, place);
+    if (dateIndex >= 0 && dateIndexes[index] === dateIndex && block.length > 0)
+      return chooseHeader(rows, block, dateIndex);
     // pandas leaves the title of its index column empty.
     const titled = countFilled(cells) + Number(cells[0] === '');
-    const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[place] ?? '');
+    const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[dateIndex] ?? '');
     if (!canBeHeader(cells) || hasValues || titled < Math.max(2, width)) continue;
     block = block.at(-1) === index - 1 ? [...block, index] : [index];
   }
@@ -118,10 +119,10 @@ function findAboveDates(rows: Rows): number {
 }
 
 /** Chooses the header among adjacent candidate lines. Group names may be above the titles, and units below them. */
-function chooseHeader(rows: Rows, block: readonly number[], place: number): number {
-  const timed = block.find((index) => soundsLikeTime(rows[index]?.[place] ?? ''));
-  const most = Math.max(...block.map((index) => countFilled(rows[index])));
-  const [fullest = -1, other] = block.filter((index) => countFilled(rows[index]) === most);
+function chooseHeader(rows: Rows, block: readonly number[], dateIndex: number): number {
+  const timed = block.find((index) => soundsLikeTime(rows[index]?.[dateIndex] ?? ''));
+  const filledMax = Math.max(...block.map((index) => countFilled(rows[index])));
+  const [fullest = -1, other] = block.filter((index) => countFilled(rows[index]) === filledMax);
   return timed ?? (other === undefined ? fullest : -1);
 }
 

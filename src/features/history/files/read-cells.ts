@@ -14,9 +14,9 @@ const missing = /^(?:|-|n\/?a|#n\/a|nan|null|\\N)$/i;
  */
 const missingInPython = 'None';
 /** Markers that only mean a missing value in a numeric column. */
-const noState = /^(?:unavailable|unknown|undefined|-{2,})$/i;
+const missingAmongNumbers = /^(?:unavailable|unknown|undefined|-{2,})$/i;
 /** Strings that look like numbers but cannot be parsed as one, such as `1,23,4` or `1 2`. */
-const otherNumber = /^[(\p{Sc}\s+−–-]*\p{Nd}[\p{Nd}\s.,'’．，]*(?:e[+-]?\d+)?[)%\p{Sc}\s-]*$/iu;
+const malformedNumber = /^[(\p{Sc}\s+−–-]*\p{Nd}[\p{Nd}\s.,'’．，]*(?:e[+-]?\d+)?[)%\p{Sc}\s-]*$/iu;
 /** Results of a failed calculation, such as `inf` or `#DIV/0!`. */
 const failure = /^(?:[+-]?inf(?:inity)?|#[A-Z/\d]+[!?]|#{3,})$/i;
 /** Identifiers such as `007` or `10.0.0.1`, which would lose information as numbers. */
@@ -60,7 +60,7 @@ export class ValueReader {
 
   learn(path: string, cell: string, type: string): void {
     if ((type !== '' && type !== 'number') || cell.startsWith("'")) return;
-    if (isMissing(cell) || noState.test(cell) || code.test(cell) || findBoolean(cell) !== undefined) return;
+    if (isMissing(cell) || missingAmongNumbers.test(cell) || code.test(cell) || findBoolean(cell) !== undefined) return;
     this.#count(path, this.#units.has(path) ? splitUnit(cell)[0] : cell);
   }
 
@@ -93,9 +93,9 @@ export class ValueReader {
     if (this.#numbers.hasComma) yield 'numbers: with a decimal comma';
     const tallies = [...this.#tallies];
     yield* tallies.flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped)).slice(0, namedMax);
-    const texts = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
-    if (texts.length > 0) {
-      yield `stored as text: ${texts.slice(0, namedMax).join(', ')}${texts.length > namedMax ? ', …' : ''}`;
+    const stringPaths = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
+    if (stringPaths.length > 0) {
+      yield `stored as text: ${stringPaths.slice(0, namedMax).join(', ')}${stringPaths.length > namedMax ? ', …' : ''}`;
     }
     const flags = tallies.flatMap(([path, { unit }]) => (unit === undefined ? [] : pairToFlag('unit', path, unit)));
     if (flags.length > 0) yield `to store values with units as numbers, give ${flags.slice(0, namedMax).join(' ')}`;
@@ -105,12 +105,12 @@ export class ValueReader {
   }
 
   #findInUnit(path: string, text: string): number | undefined {
-    const wanted = this.#units.get(path);
-    if (wanted === undefined) return undefined;
+    const target = this.#units.get(path);
+    if (target === undefined) return undefined;
     const [number, unit] = splitUnit(text);
     if (unit === undefined) return undefined;
-    const value = convertUnit(Number(this.#findNumber(path, number) ?? this.#refuse(text)), unit, wanted);
-    if (value === undefined) throw invalid(`--unit cannot convert ${describeGiven(text)} to ${wanted}`);
+    const value = convertUnit(Number(this.#findNumber(path, number) ?? this.#refuse(text)), unit, target);
+    if (value === undefined) throw invalid(`--unit cannot convert ${describeGiven(text)} to ${target}`);
     return value;
   }
 
@@ -131,7 +131,7 @@ export class ValueReader {
     const { numbers = 0, texts = 0 } = this.#tallies.get(path) ?? {};
     // A few strings among numbers are more likely mistakes than a change of type.
     if (numbers < Math.max(1, texts)) return text;
-    if (noState.test(text)) return undefined;
+    if (missingAmongNumbers.test(text)) return undefined;
     throw invalid(`${describeGiven(text)} is no number, as the other values are; a string begins with '`);
   }
 
@@ -182,7 +182,7 @@ function findBoolean(text: string): boolean | undefined {
 }
 
 function isBadNumber(text: string): boolean {
-  return text.length <= 40 && (otherNumber.test(text) || failure.test(text)) && !isDateCell(text);
+  return text.length <= 40 && (malformedNumber.test(text) || failure.test(text)) && !isDateCell(text);
 }
 
 /** Strips a currency or percent sign, as in `$4` and `45 %`. */
@@ -208,9 +208,9 @@ function splitUnit(cell: string): readonly [number: string, unit: string | undef
 /** Converts between units. Returns `undefined` if they differ in more than their prefixes. */
 function convertUnit(value: number, from: string, to: string): number | undefined {
   if (from === to) return value;
-  const [given, wanted] = [splitPrefix(from), splitPrefix(to)];
+  const [given, target] = [splitPrefix(from), splitPrefix(to)];
   // Without rounding, 1.005 kW would be 1004.9999999999999 W.
-  return given.base === wanted.base ? Number((value * 10 ** (given.power - wanted.power)).toPrecision(15)) : undefined;
+  return given.base === target.base ? Number((value * 10 ** (given.power - target.power)).toPrecision(15)) : undefined;
 }
 
 function splitPrefix(unit: string): { readonly base: string; readonly power: number } {

@@ -60,7 +60,7 @@ async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<st
 }
 
 async function* readRows(
-  texts: AsyncIterable<string>,
+  chunks: AsyncIterable<string>,
   header: Header,
   lengthMax: number,
 ): AsyncGenerator<readonly TableItem[]> {
@@ -78,7 +78,7 @@ async function* readRows(
   const parser = new Parser({ ...toSettings(delimiter), max_record_size: rowLengthMax, on_record: onRecord });
   const ending = new Promise<unknown>((resolve) => void parser.on('error', resolve).on('end', resolve).resume());
   const write = (text: string): Promise<unknown> => new Promise((resolve) => void parser.write(text, resolve));
-  for await (const text of texts) {
+  for await (const text of chunks) {
     await write(text.slice(Math.max(0, header.length - length)));
     length += text.length;
     if (!parser.writable) break;

@@ -65,7 +65,9 @@ function checkGroups({ row_groups: groups }: FileMetaData, compressors: Compress
     if (rows > groupLimits.rowsMax || bytes > groupLimits.bytesMax) {
       throw invalid(`a group has ${rows} rows and ${bytes} bytes: write the file with smaller groups of rows`);
     }
-    for (const { codec = 'SNAPPY' } of columns.map(({ meta_data: facts }) => facts ?? { codec: undefined })) {
+    for (const { codec = 'SNAPPY' } of columns.map(
+      ({ meta_data: columnMetadata }) => columnMetadata ?? { codec: undefined },
+    )) {
       if (codec === 'SNAPPY' || codec === 'UNCOMPRESSED' || codec in compressors) continue;
       throw invalid(`the compression ${codec} cannot be read here: write the file with Snappy or gzip`);
     }

@@ -50,7 +50,7 @@ export class RowReader {
   readonly #options: FileOptions;
   readonly #isCsv: boolean;
   /** Column index of each role. */
-  readonly #places: ReadonlyMap<Role, number>;
+  readonly #indexes: ReadonlyMap<Role, number>;
   /** The first data line, below the header and any rows of units. */
   #dataLine = Infinity;
 
@@ -65,8 +65,8 @@ export class RowReader {
     this.#columns = columns;
     this.#options = options;
     this.#isCsv = format === 'csv';
-    this.#places = new Map(columns.map(({ role }, at) => [role, at]));
-    if (!this.#places.has('device') && options.device === undefined) {
+    this.#indexes = new Map(columns.map(({ role }, at) => [role, at]));
+    if (!this.#indexes.has('device') && options.device === undefined) {
       throw invalid('no column has the name device: give --device, or --rename TITLE=device');
     }
   }
@@ -114,9 +114,9 @@ export class RowReader {
 
   #findSkipped({ line, cells }: TableRow): 'units' | 'totals' | undefined {
     if (!this.#isCsv || /\d/.test(this.times.toText(cells))) return undefined;
-    const texts = cells.map(cellToText);
-    if (isTotalCaption(texts.find((text) => text !== '') ?? '')) return 'totals';
-    const hasData = this.#readName(cells, 'device') !== undefined || texts.some((text) => /^-?[\d.,]+$/.test(text));
+    const strings = cells.map(cellToText);
+    if (isTotalCaption(strings.find((text) => text !== '') ?? '')) return 'totals';
+    const hasData = this.#readName(cells, 'device') !== undefined || strings.some((text) => /^-?[\d.,]+$/.test(text));
     return line < this.#dataLine && !hasData ? 'units' : undefined;
   }
 
@@ -139,7 +139,7 @@ export class RowReader {
   }
 
   #readName(cells: readonly unknown[], role: Role): string | undefined {
-    const text = cellToText(cells[this.#places.get(role) ?? -1]);
+    const text = cellToText(cells[this.#indexes.get(role) ?? -1]);
     if (text === '') return undefined;
     return this.#isCsv ? unprotectText(text) : text;
   }
@@ -171,7 +171,7 @@ export class RowReader {
 
   #readValues(cells: readonly unknown[]): readonly (readonly [string, HistoryValue])[] {
     const path = this.#readName(cells, 'property');
-    if (path === undefined && this.#places.has('property')) throw invalid('the property is empty');
+    if (path === undefined && this.#indexes.has('property')) throw invalid('the property is empty');
     const readings = this.#listValues(cells).flatMap((value) => this.#readCell(...value));
     if (readings.filter(([own]) => own === path).length > 1) throw invalid('the row has more than one value');
     return readings;

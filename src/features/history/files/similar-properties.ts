@@ -11,14 +11,14 @@ import { toKey } from './time-columns.js';
 export function describeSimilarProperties(columns: readonly FileColumn[], product: ProductModel): readonly string[] {
   const { properties = {} } = product;
   const titles = new Set(columns.filter(({ role }) => role === 'reading').map(({ title }) => title));
-  const lacking = new Map(
+  const missing = new Map(
     Object.entries(properties)
       .filter(([name]) => !titles.has(name))
       .flatMap(([name, { title = name }]) => [[toKey(title), name] as const, [toKey(name), name] as const]),
   );
   return [...titles].flatMap((title) => {
     const [label = '', unit] = title.split(/[([]([^()[\]]+)[)\]]$/);
-    const name = lacking.get(toKey(title)) ?? lacking.get(toKey(label));
+    const name = missing.get(toKey(title)) ?? missing.get(toKey(label));
     if (name === undefined || Object.hasOwn(properties, title)) return [];
     const declared = unitToText(properties[name]?.unit ?? unit ?? '');
     const check =

@@ -92,21 +92,21 @@ function findCandidates(head: TableHead, dates: readonly number[], clocks: reado
 }
 
 /** Chooses among candidate columns. An interval is dated by its start, like the periods of a query. */
-function chooseOne(titles: readonly string[], places: readonly number[]): number {
+function chooseOne(titles: readonly string[], indexes: readonly number[]): number {
   const has = (word: RegExp, at: number): boolean => word.test(toWords(titles[at] ?? ''));
-  const hasStart = places.some((at) => has(startWord, at));
-  const [only, other] = hasStart ? places.filter((at) => !has(endWord, at)) : places;
+  const hasStart = indexes.some((at) => has(startWord, at));
+  const [only, other] = hasStart ? indexes.filter((at) => !has(endWord, at)) : indexes;
   if (only !== undefined && other === undefined) return only;
-  if (only === undefined) throw refuse('no column has dates', titles);
-  throw refuse(
+  if (only === undefined) throw timeColumnError('no column has dates', titles);
+  throw timeColumnError(
     'several columns have times',
-    places.map((at) => titles[at] ?? ''),
+    indexes.map((at) => titles[at] ?? ''),
   );
 }
 
 function findNamed(titles: readonly string[], name: string): number {
   const at = titles.findIndex((title) => toKey(title) === toKey(name));
-  if (at < 0) throw refuse(`there is no column ${name}`, titles);
+  if (at < 0) throw timeColumnError(`there is no column ${name}`, titles);
   return at;
 }
 
@@ -133,6 +133,9 @@ function toWords(title: string): string {
   return title.replaceAll(/_|(?<=[a-z])(?=[A-Z])/g, ' ');
 }
 
-function refuse(why: string, titles: readonly string[]): ClusterError {
-  return new ClusterError('invalid-value', `${why}: give --time-column with one of ${titles.slice(0, 20).join(', ')}`);
+function timeColumnError(reason: string, titles: readonly string[]): ClusterError {
+  return new ClusterError(
+    'invalid-value',
+    `${reason}: give --time-column with one of ${titles.slice(0, 20).join(', ')}`,
+  );
 }

@@ -25,7 +25,7 @@ interface Zone {
 const dayMs = 86_400_000;
 /** The serial number of 1970-01-01 in each of the spreadsheet date systems. */
 const epochDays = { days1900: 25_569, days1904: 24_107 };
-const orderTexts = { dmy: 'day first', mdy: 'month first', ymd: 'year first' };
+const orderLabels = { dmy: 'day first', mdy: 'month first', ymd: 'year first' };
 const orderRemedy = 'give --date-format with the right order';
 /** A date without separators, such as `202601310800`. */
 const compactDate = /^(20[0-6]\d)(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])(?:([01]\d|2[0-4])([0-5]\d)?([0-5]\d)?)?$/;
@@ -41,8 +41,8 @@ const knownDaysMax = 36_500;
  */
 export class TimeReader {
   readonly #options: FileOptions;
-  readonly #place: number;
-  readonly #clockPlace: number;
+  readonly #timeIndex: number;
+  readonly #clockIndex: number;
   readonly #isMs: boolean;
   readonly #dates: DateColumn;
   readonly #epochDay: number | undefined;
@@ -61,14 +61,14 @@ export class TimeReader {
     const countsDays = format === 'days1900' || format === 'days1904';
     const named = zone === undefined ? undefined : { name: zone, offsetAt: cacheByDay(openZone(zone)) };
     this.#options = options;
-    this.#place = columns.findIndex(({ role }) => role === 'time');
-    this.#clockPlace = columns.findIndex(({ role }) => role === 'time of day');
-    const title = columns[this.#place]?.title ?? '';
+    this.#timeIndex = columns.findIndex(({ role }) => role === 'time');
+    this.#clockIndex = columns.findIndex(({ role }) => role === 'time of day');
+    const title = columns[this.#timeIndex]?.title ?? '';
     this.#isMs = /ms$/i.test(title);
     this.#hasEpoch = this.#isMs;
     this.#dates = new DateColumn(countsDays ? undefined : format, title);
     this.#epochDay = countsDays ? epochDays[format] : undefined;
-    this.#zone = chooseZone(named, findTitleZone(columns[this.#clockPlace]) ?? findTitleZone(columns[this.#place]));
+    this.#zone = chooseZone(named, findTitleZone(columns[this.#clockIndex]) ?? findTitleZone(columns[this.#timeIndex]));
   }
 
   /** True if the meaning of a row's time depends on what `learn` saw in other rows. */
@@ -86,12 +86,12 @@ export class TimeReader {
   }
 
   learn(cells: readonly unknown[]): void {
-    const text = cellToText(cells[this.#place]).trim();
+    const text = cellToText(cells[this.#timeIndex]).trim();
     if (epochCount.test(text)) this.#hasEpoch ||= !compactDate.test(text);
     else if (/^\d{4}\D/.test(text)) this.#hasYearFirst = true;
     else this.#dates.learn(text);
     if (this.#options.timeColumn?.length !== 2) return;
-    const clock = cellToText(cells[this.#clockPlace]).trim();
+    const clock = cellToText(cells[this.#clockIndex]).trim();
     if (isHour(clock)) this.#hours.add(Number(clock));
     else this.#hasOtherClock ||= /\d/.test(clock);
   }
@@ -106,15 +106,15 @@ export class TimeReader {
 
   /** Returns the time of a row as written in the file. */
   toText(cells: readonly unknown[]): string {
-    const date = cellToText(cells[this.#place]).trim();
-    if (this.#clockPlace < 0 || date === '') return date;
-    const clock = cellToText(cells[this.#clockPlace]).trim();
+    const date = cellToText(cells[this.#timeIndex]).trim();
+    if (this.#clockIndex < 0 || date === '') return date;
+    const clock = cellToText(cells[this.#clockIndex]).trim();
     return `${date.replace(midnight, '')} ${findClockCell(this.#hasHours ? `${clock}:00` : clock) ?? clock}`;
   }
 
   /** Throws `invalid-value`. */
   read(cells: readonly unknown[]): RowTime {
-    const dateMs = findDateMs(cells[this.#place]);
+    const dateMs = findDateMs(cells[this.#timeIndex]);
     if (dateMs !== undefined) return { timesMs: [dateMs] };
     const text = this.toText(cells);
     if (text === '') throw invalid('the time is empty');
@@ -155,7 +155,7 @@ export class TimeReader {
     const [order, other] = this.#dates.orders;
     const parts = [
       `${this.toText(cells) || 'the first'} is ${timeToText(timeMs)}`,
-      other === undefined ? order && orderTexts[order] : undefined,
+      other === undefined ? order && orderLabels[order] : undefined,
       clockMs === undefined ? undefined : `zone ${this.#zone?.name}`,
     ];
     return parts.filter((part) => part !== undefined).join(', ');

@@ -34,7 +34,7 @@ export class WideTable {
   }
 
   /** Throws `conflict` for a property that has no column. */
-  toRows(points: readonly HistoryPoint[], showTime: (timeMs: number) => string): string {
+  toRows(points: readonly HistoryPoint[], formatTime: (timeMs: number) => string): string {
     let lines = '';
     for (const { device, timeMs, properties } of points) {
       const added = Object.keys(properties).find((path) => !this.#columns.has(path));
@@ -48,7 +48,7 @@ export class WideTable {
         if (typeof value !== 'string') return String(value ?? '');
         return toCell(value, this.#columns.get(path) === true || isMissing(value) || /^inf/i.test(value));
       });
-      lines += `${toCell(device)},${showTime(timeMs)},${cells.join()}\r\n`;
+      lines += `${toCell(device)},${formatTime(timeMs)},${cells.join()}\r\n`;
     }
     return lines;
   }

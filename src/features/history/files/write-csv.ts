@@ -8,11 +8,11 @@ export const csvHeader = '\uFEFFdevice,time,property,value,type\r\n';
 /** Formats one line per reading, because the set of properties is not known until the last point is read. */
 export function pointsToCsv(
   points: readonly HistoryPoint[],
-  showTime: (timeMs: number) => string = timeToText,
+  formatTime: (timeMs: number) => string = timeToText,
 ): string {
   let lines = '';
   for (const { device, timeMs, properties } of points) {
-    const start = `${toCell(device)},${showTime(timeMs)},`;
+    const start = `${toCell(device)},${formatTime(timeMs)},`;
     for (const [path, value] of Object.entries(properties)) lines += `${start}${toCell(path)},${toCells(value)}\r\n`;
   }
   return lines;

@@ -35,10 +35,10 @@ export async function* pointsToParquet(batches: AsyncIterable<readonly HistoryPo
   const schema = [{ name: 'readings', num_children: columns.length }, ...columns];
   const writer = new ParquetWriter({ writer: bytes, schema, statisticsTruncateLength: 64 });
   const takeBytes = (): Uint8Array => {
-    const piece = bytes.getBytes().slice();
+    const chunk = bytes.getBytes().slice();
     // Rewinding the buffer is safe, because the writer tracks the file offset separately.
     bytes.index = 0;
-    return piece;
+    return chunk;
   };
   const columnData = columns.map(({ name }): { name: ColumnName; data: (HistoryValue | null)[] } => ({
     name,

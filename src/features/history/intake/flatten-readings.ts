@@ -93,9 +93,9 @@ function toValue(value: unknown): HistoryValue {
   return Number.isNaN(value.valueOf()) ? Number.NaN : value.toISOString();
 }
 
-function drop(readings: Readings, why: string): void {
+function drop(readings: Readings, reason: string): void {
   readings.dropped += 1;
-  readings.why ??= why;
+  readings.why ??= reason;
 }
 
 const tooMany = `a report has more than ${readingLimits.readingsMax} readings`;

@@ -12,7 +12,7 @@ import {
   isStorableTime,
   isTooHeavy,
   readingLimits,
-  tooHeavyText,
+  tooHeavyMessage,
 } from './reading-limits.js';
 import { findMeaning, type TopicMeaning } from './topic-meaning.js';
 import { findDevicePoints } from './written-points.js';
@@ -28,7 +28,7 @@ export interface RecordedEvent {
 }
 
 /** The rows that a history stores for an event. */
-export interface Taken {
+export interface EventRows {
   readonly points: readonly HistoryPoint[];
   readonly entries: readonly HistoryEntry[];
 }
@@ -44,16 +44,16 @@ export interface IntakeOptions {
   /** Returns true if the store will immediately delete a report or an entry with this time. @defaultValue never */
   readonly isTooOld?: ((kind: 'report' | HistoryEntryKind, timeMs: number, recordedMs: number) => boolean) | undefined;
   /** Called with the number of readings or entries that cannot be stored in full, and the reason for the first one. */
-  readonly onDrop: (topic: string, count: number, why: string) => void;
+  readonly onDrop: (topic: string, count: number, reason: string) => void;
 }
 
 const none: readonly never[] = [];
-const nothing: Taken = { points: none, entries: none };
+const nothing: EventRows = { points: none, entries: none };
 /** Size at which the cache of parsed topics is cleared. */
 const meaningsMax = 100_000;
-const beyondText =
+const burstTooLongReason =
   'it replaces an earlier one: more than one in a millisecond have come for too long, so give each its own timeMs';
-const tooOldText = 'its timeMs is older than all that the history keeps: give milliseconds, and check the clock';
+const tooOldReason = 'its timeMs is older than all that the history keeps: give milliseconds, and check the clock';
 
 /**
  * Converts events to points and entries. An event with its own time always gives the same result, so storing a
@@ -71,7 +71,7 @@ export class HistoryIntake {
    * Converts an event, whose value may be anything that the bus can carry. `times` belongs to the reader of the
    * records, and gives untimed events distinct times. `hasDevice` returns false for a device of another partition.
    */
-  take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): Taken {
+  take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): EventRows {
     const { topic, value } = event;
     const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
@@ -83,11 +83,11 @@ export class HistoryIntake {
     const timeMs = toTimeMs(given ?? event.timeMs);
     if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is not a time between 1970 and 2200');
     this.#reportIfTooOld(event, kind, timeMs);
-    const taken =
+    const rows =
       kind === 'report'
         ? this.#takeReport(topic, device, timeMs, value)
         : this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
-    return given === undefined && times !== undefined ? this.#giveOwnTime(taken, event, times) : taken;
+    return given === undefined && times !== undefined ? this.#giveOwnTime(rows, event, times) : rows;
   }
 
   #isForeign({ product }: TopicMeaning): boolean {
@@ -99,17 +99,18 @@ export class HistoryIntake {
    * that is wrong.
    */
   #reportIfTooOld(event: RecordedEvent, kind: 'report' | HistoryEntryKind, timeMs: number): void {
-    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) this.#options.onDrop(event.topic, 1, tooOldText);
+    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true)
+      this.#options.onDrop(event.topic, 1, tooOldReason);
   }
 
-  #giveOwnTime({ points, entries }: Taken, { topic, recordId }: RecordedEvent, times: OwnTimes): Taken {
+  #giveOwnTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
     const first = points[0] ?? entries[0];
     if (first === undefined) return nothing;
     // All entries of a kind form one series, so that they keep their order.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
     const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
-    if (!isFree) this.#options.onDrop(topic, series.length, beyondText);
+    if (!isFree) this.#options.onDrop(topic, series.length, burstTooLongReason);
     return {
       points: points.map(({ device, properties }) => ({ device, timeMs, properties })),
       entries: entries.map((entry) => ({ ...entry, timeMs })),
@@ -121,7 +122,7 @@ export class HistoryIntake {
     meaning: TopicMeaning & { readonly kind: HistoryEntryKind },
     timeMs: number,
     value: Readonly<Record<string, unknown>>,
-  ): Taken {
+  ): EventRows {
     const { kind, device } = meaning;
     const name = kind === 'command' || kind === 'alarm' ? value['name'] : meaning.name;
     if (typeof name !== 'string' || !isStorablePath(name)) {
@@ -132,18 +133,18 @@ export class HistoryIntake {
     return { points: none, entries: [{ device, timeMs, kind, name, value: stored.value }] };
   }
 
-  #takeReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): Taken {
+  #takeReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): EventRows {
     const given = report['properties'];
     if (!hasFields(given)) return this.#drop(topic, 'its value has no object `properties`');
     const { quality } = report;
     if (!hasFields(quality) && isFlat(given)) return { points: [{ device, timeMs, properties: given }], entries: none };
-    if (isTooHeavy(given)) return this.#drop(topic, tooHeavyText);
+    if (isTooHeavy(given)) return this.#drop(topic, tooHeavyMessage);
     const { properties, count, dropped, why } = flattenReadings(goodValues(given, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? nothing : { points: [{ device, timeMs, properties }], entries: none };
   }
 
-  #takePoints(topic: string, device: string, given: unknown): Taken {
+  #takePoints(topic: string, device: string, given: unknown): EventRows {
     const points = findDevicePoints(device, given);
     if (points !== undefined) return { points, entries: none };
     this.#options.onDrop(
@@ -161,8 +162,8 @@ export class HistoryIntake {
     return meaning;
   }
 
-  #drop(topic: string, why: string): Taken {
-    this.#options.onDrop(topic, 1, why);
+  #drop(topic: string, reason: string): EventRows {
+    this.#options.onDrop(topic, 1, reason);
     return nothing;
   }
 }
@@ -192,19 +193,19 @@ interface EntryValue {
 }
 
 /** The fields of commands and alarms that come from outside, and can be of any size. */
-const openFields: ReadonlySet<string> = new Set(['input', 'output', 'value']);
+const unboundedFields: ReadonlySet<string> = new Set(['input', 'output', 'value']);
 
 /**
- * Replaces a value that is too large by `{ omitted: true }`. With `isNoted`, the fields other than `openFields` are
+ * Replaces a value that is too large by `{ omitted: true }`. With `keepsMetadata`, the fields other than `unboundedFields` are
  * kept, because they say who did what.
  */
-function toEntryValue(given: unknown, isNoted: boolean): EntryValue {
+function toEntryValue(given: unknown, keepsMetadata: boolean): EntryValue {
   const text = findStorableJson(given);
   if (text !== undefined) return { value: JSON.parse(text), isCut: false };
-  const fields = isNoted && hasFields(given) ? given : {};
+  const fields = keepsMetadata && hasFields(given) ? given : {};
   // More fields than this cannot fit within the limit.
   const names = Object.keys(fields).slice(0, readingLimits.textBytesMax / 4);
-  const kept = names.filter((name) => !openFields.has(name)).map((name) => [name, fields[name]]);
-  const rest = findStorableJson({ ...Object.fromEntries(kept), omitted: true });
+  const metadata = names.filter((name) => !unboundedFields.has(name)).map((name) => [name, fields[name]]);
+  const rest = findStorableJson({ ...Object.fromEntries(metadata), omitted: true });
   return { value: rest === undefined ? { omitted: true } : JSON.parse(rest), isCut: true };
 }

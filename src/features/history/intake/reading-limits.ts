@@ -58,7 +58,7 @@ export function isTooHeavy(properties: unknown): boolean {
 }
 
 /** The error message for properties that fail `isTooHeavy`. */
-export const tooHeavyText: string = `its properties take more than ${readingLimits.heapBytesMax} bytes of memory: send them in parts`;
+export const tooHeavyMessage: string = `its properties take more than ${readingLimits.heapBytesMax} bytes of memory: send them in parts`;
 
 /** Whether a string has at most `textBytesMax` bytes in UTF-8. */
 export function isShortText(text: string): boolean {

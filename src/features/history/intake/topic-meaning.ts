@@ -42,7 +42,7 @@ export function findMeaning(topic: string, tenant: string | undefined): TopicMea
 }
 
 function findShape([root, ...rest]: readonly string[]): Shape | undefined {
-  if (root === 'scalebus') return rest[0] === 'history' ? findNoted(rest.slice(1)) : undefined;
+  if (root === 'scalebus') return rest[0] === 'history' ? findInternalShape(rest.slice(1)) : undefined;
   const [product, id, ...below] = rest;
   if (product === undefined || id === undefined) return undefined;
   if (root === 'history') return below.length === 0 ? { kind: 'report', name: '', product, id } : undefined;
@@ -55,7 +55,7 @@ function findShape([root, ...rest]: readonly string[]): Shape | undefined {
 }
 
 /** Parses the segments below `/scalebus/history`. */
-function findNoted([product = '', id, kind, more]: readonly string[]): Shape | undefined {
+function findInternalShape([product = '', id, kind, more]: readonly string[]): Shape | undefined {
   if (id === undefined) return product === 'alarm' ? { kind: 'alarm', name: '', product: '', id: '' } : undefined;
   const isKnown = kind === 'command' || kind === 'alarm' || kind === 'points';
   return more === undefined && isKnown ? { kind, name: '', product, id } : undefined;

@@ -22,8 +22,8 @@ export const percentiles = { median: 0.5, p90: 0.9, p95: 0.95, p99: 0.99 } as co
 const creators: Readonly<Record<HistoryAggregate, (periods: number) => AggregateCells>> = {
   min: (periods) => createExtremes('min', periods),
   max: (periods) => createExtremes('max', periods),
-  first: (periods) => createEnds('first', periods),
-  last: (periods) => createEnds('last', periods),
+  first: (periods) => createFirstOrLast('first', periods),
+  last: (periods) => createFirstOrLast('last', periods),
   count: (periods) => createTotals(periods, ({ count }) => count),
   sum: (periods) => createTotals(periods, sumOf),
   // Every reading has the same weight, even in a group whose devices report at different rates.
@@ -69,7 +69,7 @@ function createExtremes(field: 'min' | 'max', length: number): AggregateCells {
 }
 
 /** Creates the cells of `first` or `last`. Ties in time are broken by device name. */
-function createEnds(field: 'first' | 'last', length: number): AggregateCells {
+function createFirstOrLast(field: 'first' | 'last', length: number): AggregateCells {
   const cells = createGaps<HistoryValue>(length);
   const devices = createGaps<string>(length);
   const timesMs = new Float64Array(length);
@@ -146,14 +146,14 @@ function createRatios(sums: NumberCells, weights: NumberCells): AggregateCells {
 /**
  * Creates the cells of a percentile, which interpolates linearly between two readings, like SQL's `percentile_cont`.
  */
-function createPercentiles(length: number, share: number): AggregateCells {
+function createPercentiles(length: number, fraction: number): AggregateCells {
   const cells = createGaps<number[]>(length);
   const pick = (numbers: readonly number[]): number | null => {
     const sorted = Float64Array.from(numbers).toSorted();
     if (Number.isNaN(sorted.at(-1))) return null;
-    const place = share * (sorted.length - 1);
-    const [low = 0, high = 0] = [sorted[Math.floor(place)], sorted[Math.ceil(place)]];
-    return low + (high - low) * (place % 1);
+    const position = fraction * (sorted.length - 1);
+    const [low = 0, high = 0] = [sorted[Math.floor(position)], sorted[Math.ceil(position)]];
+    return low + (high - low) * (position % 1);
   };
   return {
     addResults({ numbers }) {

@@ -3,12 +3,12 @@ import type { HistoryAggregate, HistoryFill, HistorySeries, HistoryValue } from 
 import type { DeviceSummaries } from '../history-store.js';
 import { type AggregateCells, createCells } from './aggregate-cells.js';
 import { filledFromBefore, fillGaps } from './fill-gaps.js';
-import { checkAnswerCost, checkTextLength } from './query-cost.js';
+import { checkResultCost, checkStringLength } from './query-cost.js';
 import type { SeriesResults } from './series-results.js';
 import type { Summary } from './summary.js';
 
 /** The periods, aggregates and options of a query result. */
-export interface AnswerPlan {
+export interface QueryResultPlan {
   readonly startsMs: readonly number[];
   readonly aggregates: readonly HistoryAggregate[];
   /** @defaultValue 'empty' */
@@ -27,8 +27,8 @@ type SeriesCells = ReadonlyMap<HistoryAggregate, AggregateCells>;
  * Combines the summaries of devices into the series of a query result. Memory use grows with the size of the result,
  * not with the number of devices in a group.
  */
-export class AnswerBuilder {
-  readonly #plan: AnswerPlan;
+export class QueryResultBuilder {
+  readonly #plan: QueryResultPlan;
   /** The series by group, and then by property. */
   readonly #groups = new Map<string, Map<string, SeriesCells>>();
   /** For each series that may begin with a gap, the last period before the range that has readings. */
@@ -37,7 +37,7 @@ export class AnswerBuilder {
   /** Number of readings that are held for percentiles. */
   #numbers = 0;
 
-  constructor(plan: AnswerPlan) {
+  constructor(plan: QueryResultPlan) {
     this.#plan = { ...plan, aggregates: [...new Set(plan.aggregates)] };
   }
 
@@ -102,7 +102,7 @@ export class AnswerBuilder {
           values[aggregate] = list;
           textLength += sumTextLength(list);
         }
-        checkTextLength(textLength);
+        checkStringLength(textLength);
         yield { group, property, values };
       }
     }
@@ -112,7 +112,7 @@ export class AnswerBuilder {
     const known = this.#groups.get(group)?.get(property);
     if (known !== undefined) return known;
     const { startsMs, aggregates } = this.#plan;
-    checkAnswerCost(
+    checkResultCost(
       { periods: startsMs.length, series: this.#series + 1, aggregates: aggregates.length },
       this.#plan.valuesMax,
     );

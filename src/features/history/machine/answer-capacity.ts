@@ -2,20 +2,20 @@ import { ClusterError } from '../../../base/errors.js';
 import { shareOfHeap } from '../../../base/heap-table.js';
 
 /** A query result that is being built. */
-interface OpenAnswer {
+interface OpenResult {
   readonly heapBytes: number;
 }
 
 /** Results up to this size are exempt from the limit. Typical ones fit, so large ones cannot crowd them out. */
-const freeBytes = 262_144;
+const exemptBytes = 262_144;
 
 /**
  * Limits the heap of the query results that a node builds concurrently. The largest one may always continue, and the
  * others together get a fixed share of the heap.
  */
-export class AnswerCapacity {
+export class QueryResultCapacity {
   readonly #bytesMax: number;
-  readonly #large = new Set<OpenAnswer>();
+  readonly #large = new Set<OpenResult>();
 
   constructor(heapLimitBytes: number) {
     this.#bytesMax = shareOfHeap('historyAnswers', heapLimitBytes);
@@ -25,23 +25,23 @@ export class AnswerCapacity {
    * Call whenever a result may have grown. Throws `overloaded`. The result MUST be released afterwards, even if this
    * throws.
    */
-  check(answer: OpenAnswer): void {
-    if (answer.heapBytes <= freeBytes) return;
-    this.#large.add(answer);
+  check(result: OpenResult): void {
+    if (result.heapBytes <= exemptBytes) return;
+    this.#large.add(result);
     let allBytes = 0;
-    let largest: OpenAnswer = { heapBytes: 0 };
+    let largest: OpenResult = { heapBytes: 0 };
     for (const open of this.#large) {
       allBytes += open.heapBytes;
       if (open.heapBytes > largest.heapBytes) largest = open;
     }
-    if (answer === largest || allBytes - largest.heapBytes <= this.#bytesMax) return;
+    if (result === largest || allBytes - largest.heapBytes <= this.#bytesMax) return;
     throw new ClusterError(
       'overloaded',
       'other large answers of the history take too much of the heap: ask again later',
     );
   }
 
-  release(answer: OpenAnswer): void {
-    this.#large.delete(answer);
+  release(result: OpenResult): void {
+    this.#large.delete(result);
   }
 }

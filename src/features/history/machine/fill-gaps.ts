@@ -1,13 +1,19 @@
 import type { HistoryAggregate, HistoryFill, HistoryValue } from '../api/history-data.js';
 
 /** Aggregates that add up across periods. Filling a gap from a neighbour would count the same readings twice. */
-const amounts: ReadonlySet<HistoryAggregate> = new Set(['count', 'sum', 'increase', 'integral', 'hoursInState']);
+const additiveAggregates: ReadonlySet<HistoryAggregate> = new Set([
+  'count',
+  'sum',
+  'increase',
+  'integral',
+  'hoursInState',
+]);
 
 /** The aggregates whose leading gaps are filled from the last period before the range. */
 export const filledFromBefore: ReadonlySet<HistoryAggregate> = new Set(['min', 'max', 'mean', 'first', 'last']);
 
 /**
- * Fills the gaps in `values` in place. With any fill except `empty`, the gaps of `amounts` become 0. `previous` leaves
+ * Fills the gaps in `values` in place. With any fill except `empty`, the gaps of `additiveAggregates` become 0. `previous` leaves
  * the gaps before the first value. `linear` only interpolates between two numbers, by the start times of the periods.
  */
 export function fillGaps(
@@ -17,7 +23,7 @@ export function fillGaps(
   startsMs: readonly number[],
 ): void {
   if (fill === 'empty') return;
-  if (fill === 'zero' || amounts.has(aggregate)) {
+  if (fill === 'zero' || additiveAggregates.has(aggregate)) {
     for (let at = 0; at < values.length; at += 1) values[at] ??= 0;
   } else if (fill === 'previous') {
     for (let at = 1; at < values.length; at += 1) values[at] ??= values[at - 1] ?? null;

@@ -2,10 +2,10 @@ import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
 import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.js';
-import { meterStep, replacedText, type Summary } from './summary.js';
+import { meterStep, replacedMarker, type Summary } from './summary.js';
 
 /** Factor by which a meter may speed up within an hour, compared with its previous steps. */
-const throttleFactorMax = 10;
+const speedUpFactorMax = 10;
 /**
  * Most typical steps that a restarted meter is expected to count before its first reading. A higher first reading is a
  * "high restart".
@@ -27,7 +27,7 @@ export class MeterCounter {
   readonly #periods: Periods;
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
-  /** State of the fall detection. Undefined before the first number, and after a `replacedText` marker. */
+  /** State of the fall detection. Undefined before the first number, and after a `replacedMarker` marker. */
   #meter: Meter | undefined;
   /** `#meter.from` with full precision, which a long integer loses as a `number`. */
   #exact: number | bigint = 0;
@@ -63,9 +63,9 @@ export class MeterCounter {
    * only an estimate.
    */
   add(summary: Summary): boolean {
-    if (summary.first === replacedText) this.#meter = undefined;
+    if (summary.first === replacedMarker) this.#meter = undefined;
     const isExact = summary.numbers === 0 || this.#addNumbers(summary);
-    if (summary.last === replacedText) this.#meter = undefined;
+    if (summary.last === replacedMarker) this.#meter = undefined;
     return isExact;
   }
 
@@ -80,8 +80,8 @@ export class MeterCounter {
     }
     if (hasFallen) this.#estimate(summary);
     else {
-      this.#read(firstMs, firstNumber);
-      if (numbers > 1) this.#read(lastMs, lastNumber, numbers - 1);
+      this.#addReading(firstMs, firstNumber);
+      if (numbers > 1) this.#addReading(lastMs, lastNumber, numbers - 1);
     }
     if (!isRising(summary)) this.#run.end();
     return !hasFallen;
@@ -95,11 +95,12 @@ export class MeterCounter {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
     const isHigh = staysHigh(summary, this.#meter);
     if (!isHigh && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
-    this.#read(firstMs, firstNumber);
-    if (!isHigh) this.#read(firstMs, max);
+    this.#addReading(firstMs, firstNumber);
+    if (!isHigh) this.#addReading(firstMs, max);
     // If neither the first nor the last number is near the minimum, both may be spikes.
-    else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) this.#read(firstMs, min);
-    this.#read(lastMs, lastNumber);
+    else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min))))
+      this.#addReading(firstMs, min);
+    this.#addReading(lastMs, lastNumber);
   }
 
   /** Adds the stored `increase` of a summary without correcting it, and resets the fall detection. */
@@ -107,7 +108,7 @@ export class MeterCounter {
     const { firstMs, firstNumber, lastNumber, increase } = summary;
     const period = periodOf(this.#periods, firstMs);
     if (isSwitch(summary) && this.#meter !== undefined) this.#increase.add(period, meterStep(this.#exact, firstNumber));
-    else this.#read(firstMs, firstNumber);
+    else this.#addReading(firstMs, firstNumber);
     this.#increase.add(period, increase);
     this.#start(lastNumber);
   }
@@ -125,7 +126,7 @@ export class MeterCounter {
   }
 
   /** Processes a reading. With `count`, it is the last of that many non-decreasing readings. */
-  #read(timeMs: number, number: number | bigint, count = 1): void {
+  #addReading(timeMs: number, number: number | bigint, count = 1): void {
     const period = periodOf(this.#periods, timeMs);
     const meter = this.#meter;
     if (meter === undefined) {
@@ -140,11 +141,11 @@ export class MeterCounter {
     this.#increase.takeBack(undo(meter, reading));
     if (total !== meter.total && this.#isLastHigh) this.#highRestarts -= 1;
     if (meter.from !== Number(this.#exact)) this.#exact = meter.from;
-    const use = advance(meter, reading);
+    const consumption = advance(meter, reading);
     const hasRisen = number >= this.#exact;
-    this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : use);
-    if (hasRisen || use !== 0) this.#exact = number;
-    if (!hasRisen && use !== 0) this.#noteRestart(meter, period);
+    this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : consumption);
+    if (hasRisen || consumption !== 0) this.#exact = number;
+    if (!hasRisen && consumption !== 0) this.#noteRestart(meter, period);
   }
 
   #noteRestart({ from, step = 0 }: Meter, period: number): void {
@@ -174,25 +175,25 @@ export class MeterCounter {
  * - those in which the meter falls or leaves 0,
  * - those with the last steps before that,
  * - those in which it rises afterwards, until it is steady again,
- * - those with a string, which may be `replacedText`.
+ * - those with a string, which may be `replacedMarker`.
  */
-export function findDoubtful(all: readonly Summary[]): Set<Summary> {
+export function findAmbiguous(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
-  const doubtful = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
+  const ambiguous = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
   const run = new SteadyRun();
   let rising: Summary[] = [];
   let isDisturbed = false;
   for (const [at, summary] of summaries.entries()) {
     const { firstNumber, min, max } = summary;
     if (firstNumber < (summaries[at - 1]?.lastNumber ?? firstNumber) || !isRising(summary)) {
-      for (const one of rising) doubtful.add(one);
+      for (const one of rising) ambiguous.add(one);
       [rising, isDisturbed] = [[], true];
     } else if (run.isSteadyAt(firstNumber)) isDisturbed = false;
-    if (min < max && isDisturbed) doubtful.add(summary);
+    if (min < max && isDisturbed) ambiguous.add(summary);
     else if (min < max && rising.push(summary) > stepsKnown) rising.shift();
     run.addSummary(summary);
   }
-  return doubtful;
+  return ambiguous;
 }
 
 /**
@@ -212,7 +213,7 @@ function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | und
   // A meter that ends far below its start may have restarted, however small its last steps were.
   if (lastNumber > 0 && lastNumber < start && !isNear(start, Number(lastNumber))) return false;
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
-  if (min > throttleFactorMax * Math.min(...steps)) return true;
+  if (min > speedUpFactorMax * Math.min(...steps)) return true;
   const known = [meter?.from ?? 0, firstNumber, lastNumber];
   return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
@@ -228,6 +229,6 @@ function seemsToRestartOften(summary: Summary, step = 0): boolean {
   // If the meter is at its peak at both ends, wrong readings are more likely than restarts.
   const endsAtPeak = [firstNumber, lastNumber].every((end) => end <= 0 || isNear(max, Number(end)));
   if (lastMs - firstMs >= hourMs) return !(endsAtPeak && isNear(max, sum / numbers));
-  const isTooSlow = step > 0 && throttleFactorMax * step * numbers < max;
+  const isTooSlow = step > 0 && speedUpFactorMax * step * numbers < max;
   return !endsAtPeak && !isTooSlow && sumFallen(summary) > 1.5 * max;
 }

@@ -34,19 +34,19 @@ export const historyLimits = {
 } as const;
 
 /** The size of a query result. */
-export interface AnswerCost {
+export interface ResultCost {
   readonly periods: number;
   readonly series: number;
   readonly aggregates: number;
 }
 
 /**
- * Throws `too-large` if a result has too many series or values. With `ownMax`, the caller can lower the limit on
+ * Throws `too-large` if a result has too many series or values. With `callerValuesMax`, the caller can lower the limit on
  * values.
  */
-export function checkAnswerCost({ periods, series, aggregates }: AnswerCost, ownMax = Infinity): void {
+export function checkResultCost({ periods, series, aggregates }: ResultCost, callerValuesMax = Infinity): void {
   const { seriesMax } = historyLimits;
-  const valuesMax = Math.min(historyLimits.valuesMax, ownMax);
+  const valuesMax = Math.min(historyLimits.valuesMax, callerValuesMax);
   const fewerSeries = 'select fewer devices or properties, or group the devices with `by`';
   if (series * aggregates > seriesMax) {
     throw new ClusterError(
@@ -65,7 +65,7 @@ export function checkAnswerCost({ periods, series, aggregates }: AnswerCost, own
 }
 
 /** Throws `too-large` if the strings of a result are too long in total. */
-export function checkTextLength(length: number): void {
+export function checkStringLength(length: number): void {
   const { textLengthMax } = historyLimits;
   if (length <= textLengthMax) return;
   const remedy = 'choose a longer `every`, or select fewer devices or properties';

@@ -1,7 +1,7 @@
 import type { HistoryAggregate } from '../api/history-data.js';
 import { percentiles } from './aggregate-cells.js';
 import { type HeldPlan, HeldValue, isConstant } from './held-value.js';
-import { findDoubtful, MeterCounter } from './meter-counter.js';
+import { findAmbiguous, MeterCounter } from './meter-counter.js';
 import { periodOf, SeriesResults } from './series-results.js';
 import { startSummary, type Summary } from './summary.js';
 
@@ -66,12 +66,12 @@ export class SeriesCalculator {
    */
   findCoarse(summaries: readonly Summary[]): ReadonlySet<Summary> {
     const { meter, changes, percentiles: sorts } = this.#needs;
-    const coarse = meter ? findDoubtful(summaries) : new Set<Summary>();
+    const coarse = meter ? findAmbiguous(summaries) : new Set<Summary>();
     for (const summary of summaries) {
-      const isCut = periodOf(this.#plan, summary.firstMs) !== periodOf(this.#plan, summary.lastMs);
+      const spansPeriods = periodOf(this.#plan, summary.firstMs) !== periodOf(this.#plan, summary.lastMs);
       const matters = summary.numbers > 0 ? changes || sorts > 0 : changes && this.#plan.state !== undefined;
       if (summary.count <= 2) coarse.delete(summary);
-      else if (isCut || (matters && this.#isInRange(summary) && !isConstant(summary))) coarse.add(summary);
+      else if (spansPeriods || (matters && this.#isInRange(summary) && !isConstant(summary))) coarse.add(summary);
     }
     return coarse;
   }
@@ -84,8 +84,8 @@ export class SeriesCalculator {
     }
     const isCounted = this.#meter?.add(summary) ?? true;
     const isHeld = (this.#held?.add(summary) ?? true) || !this.#needs.changes;
-    const isListed = this.#needs.percentiles === 0 || this.#list(summary);
-    if (!(isCounted && isHeld && isListed) && this.#isInRange(summary)) this.#isExact = false;
+    const isCollected = this.#needs.percentiles === 0 || this.#collectNumbers(summary);
+    if (!(isCounted && isHeld && isCollected) && this.#isInRange(summary)) this.#isExact = false;
   }
 
   finish(): SeriesResults {
@@ -101,7 +101,7 @@ export class SeriesCalculator {
    * Collects the readings of a summary for percentiles. Returns false if they differ, because their values are then
    * unknown.
    */
-  #list({ firstMs, numbers, min, max }: Summary): boolean {
+  #collectNumbers({ firstMs, numbers, min, max }: Summary): boolean {
     if (numbers === 0 || firstMs < this.#plan.fromMs || firstMs >= this.#plan.toMs) return true;
     const period = periodOf(this.#plan, firstMs);
     const list = this.#results.numbers.get(period) ?? [];

@@ -32,7 +32,7 @@ export interface Summary {
  * Marker among the readings of a meter. The next number comes from a different meter, so the step to it does not count
  * as consumption.
  */
-export const replacedText = 'meter replaced';
+export const replacedMarker = 'meter replaced';
 
 /** The numeric value of a reading, or `undefined` for a string. */
 export function valueToNumber(value: HistoryValue): number | bigint | undefined {
@@ -76,7 +76,7 @@ export function startSummary(timeMs: number, value: HistoryValue): Summary {
 
 /** Adds a reading that is later than all in the summary. */
 export function addToSummary(summary: Summary, timeMs: number, value: HistoryValue): void {
-  const isReplaced = summary.last === replacedText;
+  const isReplaced = summary.last === replacedMarker;
   summary.count += 1;
   summary.last = value;
   summary.lastMs = timeMs;
@@ -110,7 +110,7 @@ export function summarizeRange(
 
 /** Adds to `earlier` a summary of later readings of the same device and property. */
 export function joinSummaries(earlier: Summary, later: Readonly<Summary>): void {
-  const isReplaced = earlier.last === replacedText || later.first === replacedText;
+  const isReplaced = earlier.last === replacedMarker || later.first === replacedMarker;
   earlier.count += later.count;
   earlier.last = later.last;
   earlier.lastMs = later.lastMs;

@@ -2,23 +2,30 @@ import { durationToText } from '../../../config/units.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { HistoryAggregate, HistoryFill } from '../api.js';
 import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.js';
-import type { AnswerBuilder } from '../machine/answer-builder.js';
+import type { QueryResultBuilder } from '../machine/answer-builder.js';
 import { filledFromBefore } from '../machine/fill-gaps.js';
 import type { HeldPlan } from '../machine/held-value.js';
 import { hourMs, listPeriods, type PeriodPlan } from '../machine/periods.js';
-import { checkAnswerCost, checkPercentileReadings, historyLimits } from '../machine/query-cost.js';
+import { checkResultCost, checkPercentileReadings, historyLimits } from '../machine/query-cost.js';
 import { SeriesCalculator, type SeriesNeeds, toNeeds } from '../machine/series-calculator.js';
 import { startSummary } from '../machine/summary.js';
-import type { Asking } from './choose-devices.js';
+import type { QueryContext } from './choose-devices.js';
 import { feedSeries, requestReadings, type SeriesSource } from './feed-series.js';
-import { isTooUnsteady, lookAround, type LookPlan, openSeries, type Series, type SeriesTable } from './look-around.js';
+import {
+  isTooUnsteady,
+  searchOutsideRange,
+  type SearchPlan,
+  openSeries,
+  type Series,
+  type SeriesTable,
+} from './look-around.js';
 
 /** A validated aggregate query. */
 export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pick<PeriodPlan, 'every' | 'zone'> {
   readonly fill: HistoryFill;
 }
 
-type ReaderAsking = Pick<Asking, 'cancel' | 'promised' | 'pause' | 'notes'>;
+type ReaderContext = Pick<QueryContext, 'cancel' | 'promised' | 'pause' | 'notes'>;
 
 const dayMs = 24 * hourMs;
 /** Estimated heap size of a summary without its strings, and of a series. */
@@ -26,35 +33,35 @@ const [summaryBytes, seriesBytes] = [200, 500];
 /**
  * Target heap size of the summaries of one batch of devices. If a batch exceeds it, fewer devices are read together.
  */
-const partBytes = 20_000_000;
+const batchBytes = 20_000_000;
 /**
  * Hard limit on buffered summaries, which a single device may reach. Enough for the summaries of the largest result.
  */
-const heldBytesMax = 256_000_000;
-const devicesAtOnce = 1024;
+const bufferedBytesMax = 256_000_000;
+const batchDevicesMax = 1024;
 
 /**
- * Reads the data of one aggregate query from its stores, and adds it to an `AnswerBuilder`. `HistoryAnswers` creates
+ * Reads the data of one aggregate query from its stores, and adds it to an `QueryResultBuilder`. `HistoryQueries` creates
  * one per query. It requests only summaries and readings, so all stores give the same results, including those on nodes
  * of an earlier release.
  *
  * Aggregates that follow from the summary of a period are streamed straight into the builder. For the others, and for
  * filling gaps, it processes the devices in batches that fit into memory:
  * 1. It collects the summaries in the range (`#collect`).
- * 2. It searches for the readings around the range that affect the result (`#lookAround`).
+ * 2. It searches for the readings around the range that affect the result (`#searchOutsideRange`).
  * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#add`).
  *
  * Fetching finer data has a budget. When that is used up, the query does not fail: its result has estimates and a note.
  */
 export class AggregateReader {
   readonly #plan: AggregatePlan;
-  readonly #asking: ReaderAsking;
-  readonly #builder: AnswerBuilder;
+  readonly #context: ReaderContext;
+  readonly #builder: QueryResultBuilder;
   readonly #groupOf: (device: string) => string;
   readonly #needs: SeriesNeeds;
   /** Whether any aggregate needs a `SeriesCalculator`. */
-  readonly #calculates: boolean;
-  readonly #fill: LookPlan['fill'];
+  readonly #needsCalculator: boolean;
+  readonly #fill: SearchPlan['fill'];
   /** Number of single readings that the query may read. */
   readonly #budget: number;
   /** The part of the budget that is used, in readings. Requests and hourly summaries are converted to readings. */
@@ -62,17 +69,22 @@ export class AggregateReader {
   /** Readings times percentiles, summed over all series so far. */
   #percentileReadings = 0;
   /** Estimated heap size of the summaries that are buffered for the current batch. */
-  #heldBytes = 0;
+  #bufferedBytes = 0;
 
-  constructor(plan: AggregatePlan, asking: ReaderAsking, builder: AnswerBuilder, groupOf: (device: string) => string) {
+  constructor(
+    plan: AggregatePlan,
+    context: ReaderContext,
+    builder: QueryResultBuilder,
+    groupOf: (device: string) => string,
+  ) {
     const { aggregates, fill } = plan;
     const needs = toNeeds(aggregates);
     this.#plan = plan;
-    this.#asking = asking;
+    this.#context = context;
     this.#builder = builder;
     this.#groupOf = groupOf;
     this.#needs = needs;
-    this.#calculates = needs.meter || needs.held || needs.percentiles > 0;
+    this.#needsCalculator = needs.meter || needs.held || needs.percentiles > 0;
     const hasFilled = aggregates.some((name) => filledFromBefore.has(name));
     this.#fill = hasFilled && (fill === 'previous' || fill === 'linear') ? fill : undefined;
     this.#budget = historyLimits[needs.changes || needs.percentiles > 0 ? 'singleReadingsMax' : 'meterReadingsMax'];
@@ -80,7 +92,7 @@ export class AggregateReader {
 
   /** Estimated heap size of the result and of the buffered summaries. */
   get heapBytes(): number {
-    return this.#builder.heapBytes + this.#heldBytes;
+    return this.#builder.heapBytes + this.#bufferedBytes;
   }
 
   /** Reads these devices from a store, and adds them to the result. */
@@ -88,7 +100,7 @@ export class AggregateReader {
     const plain = this.#open(store);
     const { fromMs, toMs, properties, startsMs } = this.#plan;
     const query = { fromMs, toMs, properties, startsMs, devices };
-    if (!this.#calculates && this.#fill === undefined) {
+    if (!this.#needsCalculator && this.#fill === undefined) {
       for await (const items of plain.summarize(query)) {
         for (const item of items) {
           this.#builder.add(this.#groupOf(item.device), item);
@@ -97,33 +109,33 @@ export class AggregateReader {
       }
       return;
     }
-    const source: SeriesSource = { ...plain, summarize: (part) => this.#weigh(plain.summarize(part)) };
-    let step = Math.min(
-      devicesAtOnce,
-      Math.ceil(partBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
+    const source: SeriesSource = { ...plain, summarize: (part) => this.#trackBytes(plain.summarize(part)) };
+    let batchSize = Math.min(
+      batchDevicesMax,
+      Math.ceil(batchBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
     );
     // A store rejects an oversized query before its first batch, but only if it sees the whole query.
-    if (devices.length > step) for await (const _ of plain.summarize(query)) break;
+    if (devices.length > batchSize) for await (const _ of plain.summarize(query)) break;
     for (let at = 0; at < devices.length;) {
-      const some = devices.slice(at, at + step);
-      this.#heldBytes = 0;
-      const table = await this.#collect(source, { ...query, devices: some });
+      const batch = devices.slice(at, at + batchSize);
+      this.#bufferedBytes = 0;
+      const table = await this.#collect(source, { ...query, devices: batch });
       if (table === undefined) {
-        step = Math.ceil(some.length / 4);
+        batchSize = Math.ceil(batch.length / 4);
         continue;
       }
-      await this.#lookAround(source, store, table);
+      await this.#searchOutsideRange(source, store, table);
       for (const series of listSeries(table)) await this.#add(source, store, series);
       if (this.#fill !== undefined) await this.#addPeriodsBefore(source, table);
-      at += some.length;
+      at += batch.length;
     }
   }
 
   #open(store: NamedStore): SeriesSource {
-    const { cancel, promised, pause, notes } = this.#asking;
-    const { aggregates: asked, nowMs } = this.#plan;
+    const { cancel, promised, pause, notes } = this.#context;
+    const { aggregates: requested, nowMs } = this.#plan;
     const fields: readonly HistoryAggregate[] = ['min', 'max', 'sum', 'first', 'last'];
-    const aggregates = this.#calculates ? fields.concat(this.#needs.meter ? 'increase' : []) : asked;
+    const aggregates = this.#needsCalculator ? fields.concat(this.#needs.meter ? 'increase' : []) : requested;
     return {
       summarize: (query) => store.open().summarize({ aggregates, ...query }, cancel, promised.get(store.name)),
       readPoints: (selection) => store.open().readPoints(selection, cancel, promised.get(store.name)),
@@ -142,10 +154,10 @@ export class AggregateReader {
     };
   }
 
-  async *#weigh(batches: AsyncIterable<readonly DeviceSummaries[]>): AsyncIterable<readonly DeviceSummaries[]> {
+  async *#trackBytes(batches: AsyncIterable<readonly DeviceSummaries[]>): AsyncIterable<readonly DeviceSummaries[]> {
     for await (const items of batches) {
-      for (const item of items) this.#heldBytes += weighItem(item);
-      if (this.#heldBytes > heldBytesMax) {
+      for (const item of items) this.#bufferedBytes += estimateItemBytes(item);
+      if (this.#bufferedBytes > bufferedBytesMax) {
         const remedy = 'select fewer properties, or choose a longer `every`';
         throw new ClusterError('too-large', `the query needs too many values at one time: ${remedy}`);
       }
@@ -153,7 +165,7 @@ export class AggregateReader {
     }
   }
 
-  /** Reads the summaries of a batch. Returns `undefined` if they exceed `partBytes` and the batch can be split. */
+  /** Reads the summaries of a batch. Returns `undefined` if they exceed `batchBytes` and the batch can be split. */
   async #collect(source: SeriesSource, query: Omit<StoreQuery, 'aggregates'>): Promise<SeriesTable | undefined> {
     const table: SeriesTable = new Map(query.devices.map((device) => [device, new Map()]));
     for await (const items of source.summarize(query)) {
@@ -162,26 +174,26 @@ export class AggregateReader {
         for (const period of item.periods) periods.push(period);
         for (const summary of item.summaries) inside.push(summary);
       }
-      if (this.#heldBytes > partBytes && table.size > 1) return undefined;
+      if (this.#bufferedBytes > batchBytes && table.size > 1) return undefined;
       const series = table.get(items[0]?.device ?? '')?.size ?? 0;
-      checkAnswerCost({ periods: query.startsMs.length, series, aggregates: this.#plan.aggregates.length });
+      checkResultCost({ periods: query.startsMs.length, series, aggregates: this.#plan.aggregates.length });
       await source.pause();
     }
     return table;
   }
 
-  async #lookAround(source: SeriesSource, store: NamedStore, table: SeriesTable): Promise<void> {
+  async #searchOutsideRange(source: SeriesSource, store: NamedStore, table: SeriesTable): Promise<void> {
     const { nowMs } = this.#plan;
-    const kept = { fromMs: Math.max(0, Math.floor((nowMs - store.keepSummariesMs) / dayMs) * dayMs), toMs: nowMs };
-    const plan = { ...this.#plan, needs: this.#needs, fill: this.#fill, kept };
-    const heldBytes = this.#heldBytes;
+    const retention = { fromMs: Math.max(0, Math.floor((nowMs - store.keepSummariesMs) / dayMs) * dayMs), toMs: nowMs };
+    const plan = { ...this.#plan, needs: this.#needs, fill: this.#fill, kept: retention };
+    const bufferedBytes = this.#bufferedBytes;
     try {
-      await lookAround(source, plan, table, 'before');
-      if (this.#needs.meter) await lookAround(source, plan, table, 'after');
+      await searchOutsideRange(source, plan, table, 'before');
+      if (this.#needs.meter) await searchOutsideRange(source, plan, table, 'after');
     } catch (error) {
       if (!(error instanceof ClusterError && error.code === 'too-large')) throw error;
-      this.#heldBytes = heldBytes;
-      this.#asking.notes.add(
+      this.#bufferedBytes = bufferedBytes;
+      this.#context.notes.add(
         'the search for readings beside the range was too large, so the first periods may lack them: select fewer devices',
       );
     }
@@ -192,25 +204,25 @@ export class AggregateReader {
     const group = this.#groupOf(device);
     this.#builder.add(group, { device, property, periods, summaries: inside });
     await source.pause();
-    if (!this.#calculates) return;
+    if (!this.#needsCalculator) return;
     for (const { numbers } of inside) this.#percentileReadings += numbers * this.#needs.percentiles;
     checkPercentileReadings(this.#percentileReadings);
     const calculator = new SeriesCalculator(this.#plan, this.#needs);
-    const heldBytes = this.#heldBytes;
+    const bufferedBytes = this.#bufferedBytes;
     await feedSeries(source, series, [...before, ...inside, ...after], calculator);
-    this.#heldBytes = heldBytes;
+    this.#bufferedBytes = bufferedBytes;
     const results = calculator.finish();
     if (inside.length > 0 || results.hoursInState.periods.length > 0) {
       this.#builder.addResults(group, property, results);
     }
     const sides = ['before', 'after'] as const;
     if (sides.some((side) => !calculator.wasSteady(side) && isTooUnsteady(series, side))) {
-      this.#asking.notes.add(unsteadyNote);
+      this.#context.notes.add(unsteadyNote);
     }
-    if (calculator.hasHighRestart) this.#asking.notes.add(highRestartNote);
-    if (calculator.isExact || this.#asking.notes.has(tooManyNote)) return;
-    const kept = `history ${store.name} keeps single readings for ${durationToText(store.keepMs)}`;
-    this.#asking.notes.add(`${kept}, so ${estimated} for earlier hours`);
+    if (calculator.hasHighRestart) this.#context.notes.add(highRestartNote);
+    if (calculator.isExact || this.#context.notes.has(tooManyNote)) return;
+    const retention = `history ${store.name} keeps single readings for ${durationToText(store.keepMs)}`;
+    this.#context.notes.add(`${retention}, so ${estimated} for earlier hours`);
   }
 
   /**
@@ -231,12 +243,12 @@ export class AggregateReader {
       else this.#builder.addBefore(this.#groupOf(series.device), series, startMs, startSummary(lastMs, last));
       await source.pause();
     }
-    for (const [startMs, wanted] of byStart) {
-      const lastMs = [...wanted].reduce((most, { before }) => Math.max(most, before.at(-1)?.lastMs ?? 0), 0);
-      const devices = [...new Set(Array.from(wanted, ({ device }) => device))];
+    for (const [startMs, seriesSet] of byStart) {
+      const lastMs = [...seriesSet].reduce((maxMs, { before }) => Math.max(maxMs, before.at(-1)?.lastMs ?? 0), 0);
+      const devices = [...new Set(Array.from(seriesSet, ({ device }) => device))];
       const toMs = Math.min(fromMs, (Math.floor(lastMs / hourMs) + 1) * hourMs);
       for await (const items of source.summarize({ devices, properties, fromMs: startMs, toMs, startsMs: [startMs] })) {
-        for (const item of items.filter((one) => wanted.has(openSeries(table, one)))) {
+        for (const item of items.filter((one) => seriesSet.has(openSeries(table, one)))) {
           for (const summary of item.summaries) {
             this.#builder.addBefore(this.#groupOf(item.device), item, startMs, summary);
           }
@@ -251,7 +263,7 @@ function listSeries(table: SeriesTable): readonly Series[] {
   return [...table.values()].flatMap((byProperty) => Array.from(byProperty.values()));
 }
 
-function weighItem({ property, summaries }: DeviceSummaries): number {
+function estimateItemBytes({ property, summaries }: DeviceSummaries): number {
   let bytes = seriesBytes + property.length;
   for (const { first, last } of summaries) {
     bytes +=

@@ -10,7 +10,7 @@ export interface HistoryRow extends Readonly<Partial<Record<HistoryAggregate, Hi
 }
 
 /** Converts a query result to rows in time order. Tools that plot several series from one table need this order. */
-export function* answerToRows({ timesMs, series }: HistoryAnswer): Generator<HistoryRow> {
+export function* resultToRows({ timesMs, series }: HistoryAnswer): Generator<HistoryRow> {
   for (const [at, timeMs] of timesMs.entries()) {
     for (const { group, property, values } of series) {
       const row: { -readonly [Field in keyof HistoryRow]: HistoryRow[Field] } = { timeMs, group, property };
@@ -25,9 +25,9 @@ export function* answerToRows({ timesMs, series }: HistoryAnswer): Generator<His
 
 const rowsPerSlice = 4096;
 
-/** Collects the rows of `answerToRows` in a list, and yields regularly. */
-export function* listRowsInSlices(answer: HistoryAnswer): Sliced<HistoryRow[]> {
+/** Collects the rows of `resultToRows` in a list, and yields regularly. */
+export function* listRowsInSlices(result: HistoryAnswer): Sliced<HistoryRow[]> {
   const rows: HistoryRow[] = [];
-  for (const row of answerToRows(answer)) if (rows.push(row) % rowsPerSlice === 0) yield;
+  for (const row of resultToRows(result)) if (rows.push(row) % rowsPerSlice === 0) yield;
   return rows;
 }

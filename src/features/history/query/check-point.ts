@@ -14,7 +14,7 @@ import {
   isTooHeavy,
   isValue,
   readingLimits,
-  tooHeavyText,
+  tooHeavyMessage,
 } from '../intake/reading-limits.js';
 
 /** Validates a point, and normalizes it for the stores. Throws `invalid-value`. */
@@ -24,7 +24,7 @@ export function checkPoint(given: unknown): HistoryPoint {
   if (typeof timeMs !== 'number' || !isStorableTime(timeMs)) {
     throw invalid(`give whole milliseconds between the years 1970 and 2200 as timeMs, not ${describeGiven(timeMs)}`);
   }
-  if (isTooHeavy(properties)) throw invalid(tooHeavyText);
+  if (isTooHeavy(properties)) throw invalid(tooHeavyMessage);
   const fields = hasFields(properties) ? Object.entries(properties) : [];
   const readings = fields.length > readingLimits.readingsMax ? [] : toReadings(fields);
   if (readings.length === 0 || readings.length > readingLimits.readingsMax) {
@@ -36,8 +36,8 @@ export function checkPoint(given: unknown): HistoryPoint {
 /** Throws `invalid-value` if the point is older than the retention of the history. */
 export function checkAge({ timeMs }: HistoryPoint, { name, keepMs }: NamedStore, nowMs: number): void {
   if (timeMs >= nowMs - keepMs) return;
-  const kept = `history ${name} keeps readings for ${durationToText(keepMs)}`;
-  throw invalid(`${timeToText(timeMs)} is too old, because ${kept}: give it a longer keep`);
+  const retention = `history ${name} keeps readings for ${durationToText(keepMs)}`;
+  throw invalid(`${timeToText(timeMs)} is too old, because ${retention}: give it a longer keep`);
 }
 
 /** Estimates the length of a point as JSON, in characters. */
@@ -75,8 +75,8 @@ function toReadings(fields: readonly (readonly [string, unknown])[]): [string, H
 function checkReading(path: string, value: unknown): [string, HistoryValue] {
   const stored = isValue(value) ? findStorable(value) : undefined;
   if (stored !== undefined) return [path, stored];
-  const wanted = `a finite number, an integer of 64 bits, true, false, or a string of at most ${readingLimits.textBytesMax} bytes`;
-  throw invalid(`${path}: give ${wanted}, not ${describeGiven(value)}`);
+  const expected = `a finite number, an integer of 64 bits, true, false, or a string of at most ${readingLimits.textBytesMax} bytes`;
+  throw invalid(`${path}: give ${expected}, not ${describeGiven(value)}`);
 }
 
 function invalid(message: string): ClusterError {

@@ -7,10 +7,10 @@ import type { DevicePage, DeviceQuery } from '../../devices/api.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
-import type { AskedRange } from './questions.js';
+import type { RangeRequest } from './questions.js';
 
 /** The dependencies and the mutable state of one running query. */
-export interface Asking {
+export interface QueryContext {
   readonly stores: HistoryStores;
   readonly listDirectory: (query: DeviceQuery & { readonly scope?: readonly string[] }) => Promise<DevicePage>;
   /** See `NodeDevices.changeLatest`. */
@@ -28,7 +28,7 @@ export interface Asking {
 }
 
 /** The fields of a query that select devices. */
-export type AskedDevices = Partial<Omit<AskedRange, 'from' | 'to' | 'zone'>>;
+export type DeviceCriteria = Partial<Omit<RangeRequest, 'from' | 'to' | 'zone'>>;
 
 /** A sorted list of devices whose history is in the same store. */
 export interface StorePart {
@@ -48,8 +48,8 @@ export interface ChosenDevices {
 export const devicesMax = 200_000;
 
 /** Selects the stores that a query has to read. Throws `not-found` if there is none. */
-export function chooseStores(stores: HistoryStores, asked: AskedDevices): readonly NamedStore[] {
-  const { tenant, history, product, devices } = asked;
+export function chooseStores(stores: HistoryStores, criteria: DeviceCriteria): readonly NamedStore[] {
+  const { tenant, history, product, devices } = criteria;
   const all = stores.list(tenant);
   if (history !== undefined) {
     const named = all.filter(({ name }) => name === history);
@@ -59,8 +59,8 @@ export function chooseStores(stores: HistoryStores, asked: AskedDevices): readon
   const products =
     devices?.map((device) => productOf(toName(device))) ?? (product === undefined ? undefined : [product]);
   if (products !== undefined) {
-    const wanted = new Set([...new Set(products)].map((one) => requireStore(stores, one).name));
-    return all.filter(({ name }) => wanted.has(name));
+    const storeNames = new Set([...new Set(products)].map((one) => requireStore(stores, one).name));
+    return all.filter(({ name }) => storeNames.has(name));
   }
   if (all.length > 0) return all;
   throw new ClusterError('not-found', 'nothing records a history: apply a document of the kind history');
@@ -74,7 +74,7 @@ export function requireStore(stores: HistoryStores, product: string): NamedStore
 }
 
 /** Whether a query has no device filter, and its caller may see all devices. */
-export function choosesAll({ product, devices, labels = {}, parent, scope, tenant }: AskedDevices): boolean {
+export function choosesAll({ product, devices, labels = {}, parent, scope, tenant }: DeviceCriteria): boolean {
   const isFiltered = (product ?? devices ?? parent) !== undefined || Object.keys(labels).length > 0;
   return !isFiltered && (scope?.includes(toClusterName(tenant, '*')) ?? true);
 }
@@ -83,30 +83,38 @@ export function choosesAll({ product, devices, labels = {}, parent, scope, tenan
  * Finds the devices that a query selects and its caller may see. Rejects with `unauthorized` if the query names a
  * device outside its scope.
  */
-export async function chooseDevices(asking: Asking, asked: AskedDevices, needsLabels = false): Promise<ChosenDevices> {
-  const { scope } = asked;
-  const named = asked.devices?.map(toName);
-  if (named !== undefined) await requireDevices(asking, scope, named);
-  const stores = chooseStores(asking.stores, asked);
-  const isByDirectory = asked.parent !== undefined || Object.keys(asked.labels ?? {}).length > 0;
-  const hasLabelScope = named === undefined && namesLabels(scope);
+export async function chooseDevices(
+  context: QueryContext,
+  criteria: DeviceCriteria,
+  needsLabels = false,
+): Promise<ChosenDevices> {
+  const { scope } = criteria;
+  const named = criteria.devices?.map(toName);
+  if (named !== undefined) await requireDevices(context, scope, named);
+  const stores = chooseStores(context.stores, criteria);
+  const isByDirectory = criteria.parent !== undefined || Object.keys(criteria.labels ?? {}).length > 0;
+  const hasLabelScope = named === undefined && hasLabelSelector(scope);
   const isLabelled = isByDirectory || needsLabels || hasLabelScope;
-  const labels = isLabelled ? await readLabels(asking, asked) : new Map<string, Labels>();
+  const labels = isLabelled ? await readLabels(context, criteria) : new Map<string, Labels>();
   const isAllowed = (device: string): boolean => named !== undefined || isInScope(scope, device, labels.get(device));
-  const found = isByDirectory ? labels.keys() : (named ?? (await listStored(asking, asked, stores, isAllowed)));
+  const found = isByDirectory ? labels.keys() : (named ?? (await listStored(context, criteria, stores, isAllowed)));
   const devices = [...new Set<string>(found)].filter(isAllowed).toSorted();
-  return { parts: await toParts(asking, asked, devices), labels };
+  return { parts: await toParts(context, criteria, devices), labels };
 }
 
-async function toParts(asking: Asking, asked: AskedDevices, devices: readonly string[]): Promise<readonly StorePart[]> {
-  const [named] = asked.history === undefined ? [] : chooseStores(asking.stores, asked);
+async function toParts(
+  context: QueryContext,
+  criteria: DeviceCriteria,
+  devices: readonly string[],
+): Promise<readonly StorePart[]> {
+  const [named] = criteria.history === undefined ? [] : chooseStores(context.stores, criteria);
   const parts: { readonly store: NamedStore; readonly devices: string[] }[] = [];
   for (const [index, device] of devices.entries()) {
-    if (index % 1024 === 1023) await asking.pause();
+    if (index % 1024 === 1023) await context.pause();
     const product = productOf(device);
-    if (product !== (asked.product ?? product)) continue;
-    const [store, part] = [named ?? asking.stores.find(product), parts.at(-1)];
-    if (store === undefined) asking.notes.add(`product ${product} has no history`);
+    if (product !== (criteria.product ?? product)) continue;
+    const [store, part] = [named ?? context.stores.find(product), parts.at(-1)];
+    if (store === undefined) context.notes.add(`product ${product} has no history`);
     else if (part?.store.name === store.name) part.devices.push(device);
     else parts.push({ store, devices: [device] });
   }
@@ -115,18 +123,21 @@ async function toParts(asking: Asking, asked: AskedDevices, devices: readonly st
 
 /** Rejects with `unauthorized` unless all these devices are in the scope. */
 export async function requireDevices(
-  asking: Asking,
+  context: QueryContext,
   scope: readonly string[] | undefined,
   devices: readonly string[],
 ): Promise<void> {
   const open = [...new Set(devices)].filter((device) => !isInScope(scope, device));
-  const hasLabels = namesLabels(scope);
+  const hasLabels = hasLabelSelector(scope);
   for (let at = 0; at < open.length; at += 1000) {
-    const some = open.slice(at, at + 1000);
-    const labels = hasLabels ? await readLabels(asking, { devices: some }) : undefined;
-    const other = some.find((device) => !isInScope(scope, device, labels?.get(device)));
-    if (other === undefined) continue;
-    throw new ClusterError('unauthorized', `the account may not use device ${other}: add it to devices in its role`);
+    const batch = open.slice(at, at + 1000);
+    const labels = hasLabels ? await readLabels(context, { devices: batch }) : undefined;
+    const forbidden = batch.find((device) => !isInScope(scope, device, labels?.get(device)));
+    if (forbidden === undefined) continue;
+    throw new ClusterError(
+      'unauthorized',
+      `the account may not use device ${forbidden}: add it to devices in its role`,
+    );
   }
 }
 
@@ -135,7 +146,7 @@ export function productOf(device: string): string {
   return nameToRef(device).product;
 }
 
-function namesLabels(scope: readonly string[] | undefined): boolean {
+function hasLabelSelector(scope: readonly string[] | undefined): boolean {
   return scope?.some((one) => isLabelSelector(toOwnName(one))) === true;
 }
 
@@ -143,8 +154,11 @@ function isInScope(scope: readonly string[] | undefined, device: string, labels:
   return scope?.some((selector) => selects(selector, device, labels)) ?? true;
 }
 
-async function readLabels({ listDirectory, pause }: Asking, asked: AskedDevices): Promise<Map<string, Labels>> {
-  const { product, labels, parent, scope, devices } = asked;
+async function readLabels(
+  { listDirectory, pause }: QueryContext,
+  criteria: DeviceCriteria,
+): Promise<Map<string, Labels>> {
+  const { product, labels, parent, scope, devices } = criteria;
   const query = withoutUndefined({ product, labels, parent, scope, devices: devices?.map(toName), limit: 1000 });
   const found = new Map<string, Labels>();
   for (let after: string | undefined = ''; after !== undefined;) {
@@ -158,8 +172,8 @@ async function readLabels({ listDirectory, pause }: Asking, asked: AskedDevices)
 }
 
 async function listStored(
-  { stores: all, cancel, pause, notes, promised }: Asking,
-  { product, history }: AskedDevices,
+  { stores: all, cancel, pause, notes, promised }: QueryContext,
+  { product, history }: DeviceCriteria,
   stores: readonly NamedStore[],
   isAllowed: (device: string) => boolean,
 ): Promise<readonly string[]> {

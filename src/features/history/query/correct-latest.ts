@@ -4,7 +4,7 @@ import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
 import { flattenReadings } from '../intake/flatten-readings.js';
 import type { Summary } from '../machine/summary.js';
-import type { Asking } from './choose-devices.js';
+import type { QueryContext } from './choose-devices.js';
 import { nestReadings } from './nest-readings.js';
 
 /** For each path, the last reading before the deleted range. */
@@ -15,7 +15,7 @@ type Earlier = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;
  * or else no value.
  */
 export async function correctLatest(
-  { cancel }: Asking,
+  { cancel }: QueryContext,
   store: NamedStore,
   { device, fromMs, toMs, properties }: DeviceRange,
   latest: readonly LastValue[],

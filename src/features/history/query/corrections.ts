@@ -11,8 +11,8 @@ import { toName } from '../../devices/api/device-names.js';
 import type { HistoryCorrected } from '../api.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
 import { readingLimits } from '../intake/reading-limits.js';
-import { replacedText } from '../machine/summary.js';
-import { type AskedDevices, type Asking, chooseStores, productOf, requireDevices } from './choose-devices.js';
+import { replacedMarker } from '../machine/summary.js';
+import { type DeviceCriteria, type QueryContext, chooseStores, productOf, requireDevices } from './choose-devices.js';
 import { correctLatest } from './correct-latest.js';
 import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './questions.js';
 
@@ -23,7 +23,7 @@ interface Extent {
   lastMs: number;
   /** The properties that have numbers. */
   readonly counted: Set<string>;
-  /** The properties whose last reading is `replacedText`, for example after a failed move. */
+  /** The properties whose last reading is `replacedMarker`, for example after a failed move. */
   readonly marked: Set<string>;
 }
 
@@ -36,54 +36,55 @@ const moveFields = fields({
   meters: list(text({ max: readingLimits.pathLengthMax }), { defaultValue: [], max: 1000 }),
   merge: boolean({ defaultValue: false }),
 });
-const always = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
+const allTime = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
 
 /** Implements `History.removeRange`. */
-export async function removeRange(given: unknown, asking: Asking, nowMs: number): Promise<HistoryCorrected> {
-  const asked = read(rangeFields, given ?? {}, { of: 'removeRange' });
-  const device = toName(asked.device);
+export async function removeRange(given: unknown, context: QueryContext, nowMs: number): Promise<HistoryCorrected> {
+  const request = read(rangeFields, given ?? {}, { of: 'removeRange' });
+  const device = toName(request.device);
   // Both ends must be explicit, so that the default range of a query never decides what is deleted.
-  const ends = [asked.from, asked.to].filter((end) => end !== undefined).length;
-  if (ends !== (asked.time === undefined ? 2 : 0)) throw refuse('give both from and to, or the time of one reading');
-  const times = asked.time === undefined ? readRange(asked, nowMs) : toMoment(asked.time, asked.zone, nowMs);
-  const range = { device, ...times, properties: asked.properties };
-  const store = await chooseStore(asking, asked, [device]);
-  const { readings } = await measure(asking, store, range);
-  if (asked.dryRun) return { readings };
+  const ends = [request.from, request.to].filter((end) => end !== undefined).length;
+  if (ends !== (request.time === undefined ? 2 : 0))
+    throw invalidOptions('give both from and to, or the time of one reading');
+  const times = request.time === undefined ? readRange(request, nowMs) : toMoment(request.time, request.zone, nowMs);
+  const range = { device, ...times, properties: request.properties };
+  const store = await chooseStore(context, request, [device]);
+  const { readings } = await measure(context, store, range);
+  if (request.dryRun) return { readings };
   // Delete even if no readings were counted: the store may lag, and a summary is counted only at its first reading.
-  await store.open().removeRange(range, asking.cancel);
+  await store.open().removeRange(range, context.cancel);
   // Only the product's current history has the latest reading.
-  if (asking.stores.find(productOf(device))?.name === store.name) {
-    await asking.changeLatest?.(device, (latest) => correctLatest(asking, store, range, latest));
+  if (context.stores.find(productOf(device))?.name === store.name) {
+    await context.changeLatest?.(device, (latest) => correctLatest(context, store, range, latest));
   }
   return { readings };
 }
 
 /** Implements `History.move`. */
-export async function move(given: unknown, asking: Asking): Promise<HistoryCorrected> {
-  const asked = read(moveFields, given ?? {}, { of: 'move' });
-  const [device, target] = [toName(asked.device), toName(asked.target)];
-  if (device === target) throw refuse(`give another device than ${device} as the target`);
-  const store = await chooseStore(asking, asked, [device, target]);
-  const own = { device, ...(await measure(asking, store, { ...always, device })) };
-  const other = { device: target, ...(await measure(asking, store, { ...always, device: target })) };
+export async function move(given: unknown, context: QueryContext): Promise<HistoryCorrected> {
+  const request = read(moveFields, given ?? {}, { of: 'move' });
+  const [device, target] = [toName(request.device), toName(request.target)];
+  if (device === target) throw invalidOptions(`give another device than ${device} as the target`);
+  const store = await chooseStore(context, request, [device, target]);
+  const own = { device, ...(await measure(context, store, { ...allTime, device })) };
+  const other = { device: target, ...(await measure(context, store, { ...allTime, device: target })) };
   const [earlier, later] = other.firstMs < own.firstMs ? [other, own] : [own, other];
-  const { meters, merge, dryRun } = asked;
+  const { meters, merge, dryRun } = request;
   const markMs = earlier.lastMs + 1;
   if (meters.length > 0 ? later.firstMs <= markMs : later.firstMs < markMs && !merge) {
     const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(own.lastMs, other.lastMs))}`;
     const remedy = `delete those of one device${meters.length > 0 ? '' : ', or give merge to mix them'}`;
-    throw refuse(`${device} and ${target} both have readings ${both}: ${remedy}`);
+    throw invalidOptions(`${device} and ${target} both have readings ${both}: ${remedy}`);
   }
   const unknown = meters.find((meter) => !earlier.counted.has(meter));
-  if (unknown !== undefined) throw refuse(`meters: ${earlier.device} has no numbers of a property ${unknown}`);
+  if (unknown !== undefined) throw invalidOptions(`meters: ${earlier.device} has no numbers of a property ${unknown}`);
   if (dryRun) return { readings: own.readings };
   const unmarked = meters.filter((meter) => !earlier.marked.has(meter));
   if (unmarked.length > 0 && own.readings > 0) {
-    const marks = Object.fromEntries(unmarked.map((meter) => [meter, replacedText]));
-    await store.open().write([{ device: earlier.device, timeMs: markMs, properties: marks }], asking.cancel);
+    const marks = Object.fromEntries(unmarked.map((meter) => [meter, replacedMarker]));
+    await store.open().write([{ device: earlier.device, timeMs: markMs, properties: marks }], context.cancel);
   }
-  await store.open().move(device, target, asking.cancel);
+  await store.open().move(device, target, context.cancel);
   return { readings: own.readings };
 }
 
@@ -92,16 +93,24 @@ function toMoment(time: unknown, zoneName: string, nowMs: number): TimeRange {
   return { fromMs, toMs: fromMs + 1 };
 }
 
-async function chooseStore(asking: Asking, asked: AskedDevices, devices: readonly string[]): Promise<NamedStore> {
-  await requireDevices(asking, asked.scope, devices);
-  const [store, second] = chooseStores(asking.stores, { ...asked, devices });
+async function chooseStore(
+  context: QueryContext,
+  request: DeviceCriteria,
+  devices: readonly string[],
+): Promise<NamedStore> {
+  await requireDevices(context, request.scope, devices);
+  const [store, second] = chooseStores(context.stores, { ...request, devices });
   if (store !== undefined && second === undefined && devices.every((one) => findTenant(one) === store.tenant)) {
     return store;
   }
-  throw refuse(`no one history has ${devices.join(' and ')}: export the readings, and import them`);
+  throw invalidOptions(`no one history has ${devices.join(' and ')}: export the readings, and import them`);
 }
 
-async function measure({ cancel }: Asking, store: NamedStore, { device, ...range }: DeviceRange): Promise<Extent> {
+async function measure(
+  { cancel }: QueryContext,
+  store: NamedStore,
+  { device, ...range }: DeviceRange,
+): Promise<Extent> {
   const extent: Extent = { readings: 0, firstMs: Infinity, lastMs: -Infinity, counted: new Set(), marked: new Set() };
   const { fromMs, toMs } = range;
   if (fromMs === toMs) return extent;
@@ -114,13 +123,13 @@ async function measure({ cancel }: Asking, store: NamedStore, { device, ...range
         extent.firstMs = Math.min(extent.firstMs, firstMs);
         extent.lastMs = Math.max(extent.lastMs, lastMs);
         if (numbers > 0) extent.counted.add(property);
-        if (last === replacedText) extent.marked.add(property);
+        if (last === replacedMarker) extent.marked.add(property);
       }
     }
   }
   return extent;
 }
 
-function refuse(message: string): ClusterError {
+function invalidOptions(message: string): ClusterError {
   return new ClusterError('invalid-options', message, { ran: false });
 }

@@ -28,7 +28,7 @@ export const requestReadings = 500;
 /** The cost of one summary, in readings. */
 const summaryReadings = 4;
 /** The readings of a summary are buffered until all have arrived, or until there are this many. */
-const heldReadingsMax = 10_000;
+const bufferedReadingsMax = 10_000;
 
 /** Consecutive summaries, from index `start` to `end` (exclusive). */
 interface Run {
@@ -69,12 +69,12 @@ export async function feedSeries(
  * Groups the selected summaries into runs, each for one request. A run includes unselected summaries if reading them is
  * cheaper than another request.
  */
-function findRuns(summaries: readonly Summary[], isWanted: (summary: Summary) => boolean): readonly Run[] {
+function findRuns(summaries: readonly Summary[], isSelected: (summary: Summary) => boolean): readonly Run[] {
   const runs: Run[] = [];
   let between = 0;
   for (const [at, summary] of summaries.entries()) {
     const last = runs.at(-1);
-    if (!isWanted(summary)) {
+    if (!isSelected(summary)) {
       between += summary.count;
       continue;
     }
@@ -110,8 +110,8 @@ async function splitIntoHours(
   return [...parts, summaries.slice(at)].flat();
 }
 
-function countEnough(summary: Summary | undefined): number {
-  return Math.min(summary?.count ?? 0, heldReadingsMax);
+function countRequired(summary: Summary | undefined): number {
+  return Math.min(summary?.count ?? 0, bufferedReadingsMax);
 }
 
 /**
@@ -125,11 +125,11 @@ async function feedReadings(
   calculator: SeriesCalculator,
 ): Promise<void> {
   let [at, found] = [0, 0];
-  let held: Summary[] = [];
+  let buffered: Summary[] = [];
   const passUntil = (timeMs: number): void => {
     for (let summary = run[at]; summary !== undefined && summary.lastMs < timeMs; summary = run[(at += 1)]) {
-      if (found < countEnough(summary)) calculator.add(summary);
-      [found, held] = [0, []];
+      if (found < countRequired(summary)) calculator.add(summary);
+      [found, buffered] = [0, []];
     }
   };
   const range = { fromMs: run[0]?.firstMs ?? 0, toMs: (run.at(-1)?.lastMs ?? 0) + 1 };
@@ -138,9 +138,9 @@ async function feedReadings(
       const value = Object.hasOwn(properties, property) ? properties[property] : undefined;
       if (value === undefined) continue;
       passUntil(timeMs);
-      held.push(startSummary(timeMs, value));
+      buffered.push(startSummary(timeMs, value));
       found += 1;
-      if (found >= countEnough(run[at])) for (const reading of held.splice(0)) calculator.add(reading);
+      if (found >= countRequired(run[at])) for (const reading of buffered.splice(0)) calculator.add(reading);
     }
     await source.pause();
   }

@@ -25,7 +25,7 @@ export interface Series extends SeriesName {
 export type SeriesTable = ReadonlyMap<string, Map<string, Series>>;
 
 /** What to search for outside a range. */
-export interface LookPlan extends Omit<StoreSelection, 'devices'> {
+export interface SearchPlan extends Omit<StoreSelection, 'devices'> {
   readonly needs: SeriesNeeds;
   /** How a gap at the start is filled from earlier readings. Undefined if it is not. */
   readonly fill: 'previous' | 'linear' | undefined;
@@ -38,7 +38,7 @@ const dayMs = 24 * hourMs;
  * Distances from the range to which the search widens step by step, so that it is cheap where readings are frequent.
  * The last one finds a yearly reading.
  */
-const reachesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
+const distancesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
 /**
  * How far the fill mode `previous` searches for series that have no reading in the range. A device without the property
  * is scanned for that whole time.
@@ -77,22 +77,22 @@ export function openSeries(table: SeriesTable, { device, property }: SeriesName)
 }
 
 /** Adds summaries from one side of the range to the table, until each series has enough of them. */
-export async function lookAround(
+export async function searchOutsideRange(
   source: SeriesSource,
-  plan: LookPlan,
+  plan: SearchPlan,
   table: SeriesTable,
   side: 'before' | 'after',
 ): Promise<void> {
   const isBack = side === 'before';
   let [nearMs, reachedMs] = [isBack ? plan.fromMs : plan.toMs, 0];
-  for (const reachMs of reachesMs) {
+  for (const distanceMs of distancesMs) {
     // Round to whole hours, whose summaries are precomputed.
     const farMs = isBack
-      ? Math.max(plan.kept.fromMs, Math.floor((plan.fromMs - reachMs) / hourMs) * hourMs)
-      : Math.min(plan.kept.toMs, Math.ceil((plan.toMs + reachMs) / hourMs) * hourMs);
+      ? Math.max(plan.kept.fromMs, Math.floor((plan.fromMs - distanceMs) / hourMs) * hourMs)
+      : Math.min(plan.kept.toMs, Math.ceil((plan.toMs + distanceMs) / hourMs) * hourMs);
     const [fromMs, toMs] = isBack ? [farMs, nearMs] : [nearMs, farMs];
     if (fromMs >= toMs) return;
-    const { wanting, searched, ...selection } = await listWanted(source, plan, table, { side, reachedMs });
+    const { wanting, searched, ...selection } = await listSearchTargets(source, plan, table, { side, reachedMs });
     if (selection.devices.length === 0) return;
     const found = new Map<Series, Summary[]>();
     const startsMs = listParts(plan, fromMs, toMs);
@@ -107,12 +107,12 @@ export async function lookAround(
       await source.pause();
     }
     for (const [series, summaries] of found) series[side].splice(isBack ? 0 : Infinity, 0, ...summaries);
-    [nearMs, reachedMs] = [farMs, reachMs];
+    [nearMs, reachedMs] = [farMs, distanceMs];
   }
 }
 
 /** Splits a search step into periods, and returns their starts. All but the first are whole hours. */
-function listParts({ needs }: LookPlan, fromMs: number, toMs: number): readonly number[] {
+function listParts({ needs }: SearchPlan, fromMs: number, toMs: number): readonly number[] {
   if (!needs.meter) return [fromMs];
   const partMs = Math.ceil((toMs - fromMs) / meterParts / hourMs) * hourMs;
   const startsMs = [fromMs];
@@ -127,29 +127,29 @@ interface Progress {
 }
 
 /** What the next search step has to read. */
-interface Wanted extends Pick<StoreSelection, 'devices' | 'properties'> {
+interface SearchTargets extends Pick<StoreSelection, 'devices' | 'properties'> {
   /** The series that need more summaries. */
   readonly wanting: Set<Series>;
   /** The devices that may have series which are not in the table yet. */
   readonly searched: ReadonlySet<string>;
 }
 
-async function listWanted(
+async function listSearchTargets(
   source: SeriesSource,
-  plan: LookPlan,
+  plan: SearchPlan,
   table: SeriesTable,
   progress: Progress,
-): Promise<Wanted> {
+): Promise<SearchTargets> {
   const [wanting, searched, names] = [new Set<Series>(), new Set<string>(), new Set<string>()];
   const devices: string[] = [];
   for (const [device, byProperty] of table) {
     const { size } = wanting;
     for (const series of byProperty.values()) {
-      if (!wantsMore(series, plan, progress)) continue;
+      if (!needsMore(series, plan, progress)) continue;
       wanting.add(series);
       names.add(series.property);
     }
-    if (mayHaveMore(byProperty, plan, progress)) searched.add(device);
+    if (mayHaveMoreSeries(byProperty, plan, progress)) searched.add(device);
     if (wanting.size > size || searched.has(device)) devices.push(device);
     await source.pause();
   }
@@ -157,7 +157,11 @@ async function listWanted(
   return { devices, properties, wanting, searched };
 }
 
-function mayHaveMore(known: ReadonlyMap<string, Series>, plan: LookPlan, { side, reachedMs }: Progress): boolean {
+function mayHaveMoreSeries(
+  known: ReadonlyMap<string, Series>,
+  plan: SearchPlan,
+  { side, reachedMs }: Progress,
+): boolean {
   const { needs, fill, properties } = plan;
   const searchedMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
   if (side === 'after' || reachedMs >= searchedMs) return false;
@@ -165,23 +169,23 @@ function mayHaveMore(known: ReadonlyMap<string, Series>, plan: LookPlan, { side,
   return properties.some((path) => !known.has(path) && ![...known.keys()].some((name) => isSelected(name, [path])));
 }
 
-function wantsMore(series: Series, { needs, fill }: LookPlan, progress: Progress): boolean {
-  if (needs.meter && meterWantsMore(series, progress)) return true;
+function needsMore(series: Series, { needs, fill }: SearchPlan, progress: Progress): boolean {
+  if (needs.meter && meterNeedsMore(series, progress)) return true;
   if (progress.side === 'after' || series.before.length > 0 || progress.reachedMs >= heldMsMax) return false;
   return needs.held || (fill !== undefined && series.periods[0] !== 0);
 }
 
-function meterWantsMore(series: Series, { side, reachedMs }: Progress): boolean {
+function meterNeedsMore(series: Series, { side, reachedMs }: Progress): boolean {
   if (!needsSteadyMeter(series, side) || isTooUnsteady(series, side)) return false;
   return reachedMs < heldMsMax || countNumbers(series[side]) < 2 * steadyReadings;
 }
 
 /** Whether the search on this side has hit its limit of readings without finding a steady meter. */
 export function isTooUnsteady(series: Series, side: Progress['side']): boolean {
-  const beside = series[side];
-  const hasWeek = (beside.at(-1)?.lastMs ?? 0) - (beside[0]?.firstMs ?? 0) >= 7 * dayMs;
+  const outside = series[side];
+  const hasWeek = (outside.at(-1)?.lastMs ?? 0) - (outside[0]?.firstMs ?? 0) >= 7 * dayMs;
   const limit = hasWeek ? weekFallingReadingsMax : fallingReadingsMax;
-  return countNumbers(beside.filter(falls)) >= limit && needsSteadyMeter(series, side);
+  return countNumbers(outside.filter(falls)) >= limit && needsSteadyMeter(series, side);
 }
 
 function needsSteadyMeter(series: Series, side: Progress['side']): boolean {

@@ -52,7 +52,7 @@ export const selectionShape = { ...rangeShape, properties: list(name, { min: 1, 
 const pagingShape = { limit: count({ defaultValue: 1000, max: 10_000 }), after: text({ min: 0, max: 10_000 }) };
 
 /** The fields of each kind of query. The node that runs a query validates them. */
-export const questions = {
+export const queryFields = {
   range: fields(rangeShape),
   read: fields(selectionShape),
   points: fields({ ...selectionShape, ...pagingShape }),
@@ -74,7 +74,7 @@ export const questions = {
 };
 
 /** The validated fields that select devices and times. */
-export type AskedRange = Resolved<typeof questions.range>;
+export type RangeRequest = Resolved<typeof queryFields.range>;
 
 /** A time range. `toMs` is exclusive. */
 export interface TimeRange {
@@ -83,7 +83,7 @@ export interface TimeRange {
 }
 
 /** Resolves `from` and `to`. `to` defaults to now, and `from` to one hour before `to`. Throws `invalid-options`. */
-export function readRange({ from, to, zone }: Pick<AskedRange, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
+export function readRange({ from, to, zone }: Pick<RangeRequest, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
@@ -112,14 +112,14 @@ export function readState(given: unknown): string | undefined {
 
 /** Parses an absolute or relative time, and clamps it to the times that can be stored. Throws `invalid-options`. */
 export function readTime(option: string, given: unknown, zone: string, nowMs: number): number {
-  const timeMs = typeof given === 'string' ? textToMs(given, zone, nowMs) : (findDateMs(given) ?? given);
+  const timeMs = typeof given === 'string' ? parseTimeMs(given, zone, nowMs) : (findDateMs(given) ?? given);
   if (typeof timeMs === 'number' && Number.isFinite(timeMs)) {
     return Math.min(Math.max(0, Math.ceil(timeMs)), readingLimits.timeMsMax);
   }
   throw optionError(option, 'give a time such as 2026-01-31T08:00Z, or a duration before now such as 2h', given);
 }
 
-function textToMs(given: string, zone: string, nowMs: number): number | undefined {
+function parseTimeMs(given: string, zone: string, nowMs: number): number | undefined {
   if (given === 'now') return nowMs + 1;
   // Only long numbers are timestamps. A short one is probably a year, or a duration without its unit.
   if (/^(?:0|\d{11,})$/.test(given)) return Number(given);

@@ -2,26 +2,30 @@ import { toJson } from '../../../base/plain-json.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type { StoreEntryQuery, StoreSelection } from '../history-store.js';
 import { weighPoint } from './check-point.js';
-import type { Asking, StorePart } from './choose-devices.js';
-import type { PagePlace } from './page-token.js';
+import type { QueryContext, StorePart } from './choose-devices.js';
+import type { PagePosition } from './page-token.js';
 import { cutByWeight } from '../machine/cut-by-weight.js';
 
 /** Approximate number of characters at which a page ends early, so that sending it does not block the node. */
 export const pageWeightMax = 1_000_000;
 const batchWeightMax = 65_536;
 
-/** Reads the points of the selected devices in small batches. With `place`, it resumes after that position. */
+/** Reads the points of the selected devices in small batches. With `position`, it resumes after that position. */
 export async function* readPoints(
-  { cancel, pause, promised }: Asking,
+  { cancel, pause, promised }: QueryContext,
   parts: readonly StorePart[],
   selection: Omit<StoreSelection, 'devices'>,
-  place?: PagePlace,
+  position?: PagePosition,
 ): AsyncGenerator<readonly HistoryPoint[]> {
   for (const { store, devices } of parts) {
-    const last = String(place?.mark ?? '');
-    const rest = { ...selection, devices: place === undefined ? devices : devices.filter((device) => device > last) };
-    const begun = place && devices.includes(last) ? [{ ...selection, devices: [last], fromMs: place.timeMs + 1 }] : [];
-    for (const one of [...begun, rest]) {
+    const last = String(position?.mark ?? '');
+    const rest = {
+      ...selection,
+      devices: position === undefined ? devices : devices.filter((device) => device > last),
+    };
+    const resumed =
+      position && devices.includes(last) ? [{ ...selection, devices: [last], fromMs: position.timeMs + 1 }] : [];
+    for (const one of [...resumed, rest]) {
       if (one.devices.length === 0 || one.fromMs >= one.toMs) continue;
       for await (const points of store.open().readPoints(one, cancel, promised.get(store.name))) {
         for (const batch of toBatches(points)) {
@@ -44,7 +48,7 @@ export interface EntrySource extends Pick<StorePart, 'store'> {
 
 /** Merges the entries of several stores in time order. For equal times, the earlier source comes first. */
 export async function* readEntries(
-  { cancel, pause, promised }: Asking,
+  { cancel, pause, promised }: QueryContext,
   sources: readonly EntrySource[],
   query: Omit<StoreEntryQuery, 'devices'>,
 ): AsyncGenerator<HistoryEntry> {

@@ -140,8 +140,8 @@ export class Bucket {
     const release: RegistryWrite = { type: 'delete', path: toClaimPath(path) };
     if (outcome === undefined) return this.#commit(attempt, [{ type: 'delete', path }, release]);
     const bytes = utf8Length(JSON.stringify(outcome.text ?? ''));
-    const keptBytes = this.#bytes - countBytes(this.listEvicted(attempt));
-    const fits = bytes <= outcomeBytesMax && keptBytes + bytes <= bucketBytesMax + outcomeBytesMax;
+    const remainingBytes = this.#bytes - countBytes(this.listEvicted(attempt));
+    const fits = bytes <= outcomeBytesMax && remainingBytes + bytes <= bucketBytesMax + outcomeBytesMax;
     return this.#commit(attempt, [this.#put(attempt, fits ? outcome : { kind: 'not-kept' }), release]);
   }
 

@@ -38,7 +38,7 @@ export function runToLines(run: JobInfo): readonly string[] {
 }
 
 /** Quotes a cursor for a shell, if necessary. A cursor ends with the id of a run, which can contain any character. */
-export function cursorToWord(cursor: string): string {
+export function quoteCursor(cursor: string): string {
   return /^[\w%.:@-]+$/.test(cursor) ? cursor : `'${escapeControls(cursor).replaceAll("'", String.raw`'\''`)}'`;
 }
 

@@ -64,7 +64,7 @@ interface Page {
 export class HeadTable {
   readonly #pages: Page[] = [];
   /** The heads with a claim or a string body, by cell. A cell cannot hold those fields. */
-  readonly #whole = new Map<number, RunHead>();
+  readonly #headsOnHeap = new Map<number, RunHead>();
   /** The first cell of each free list, by the size of its cells in words. */
   readonly #free = new Map<number, number>();
   /** The first cell of each hash chain. */
@@ -105,7 +105,7 @@ export class HeadTable {
     const words = countWords(this.#int(cell, ints.keyBytes));
     this.#setInt(cell, ints.next, this.#free.get(words) ?? 0);
     this.#free.set(words, cell);
-    this.#whole.delete(cell);
+    this.#headsOnHeap.delete(cell);
     this.#count -= 1;
   }
 
@@ -118,8 +118,8 @@ export class HeadTable {
       [head.priority, head.attempt, head.losses, head.size, states.indexOf(head.state)],
       2 * at + ints.priority,
     );
-    if (head.claim !== undefined || typeof body === 'string') this.#whole.set(cell, head);
-    else this.#whole.delete(cell);
+    if (head.claim !== undefined || typeof body === 'string') this.#headsOnHeap.set(cell, head);
+    else this.#headsOnHeap.delete(cell);
   }
 
   /**
@@ -127,7 +127,7 @@ export class HeadTable {
    */
   read(cell: number): RunHead {
     return (
-      this.#whole.get(cell) ?? {
+      this.#headsOnHeap.get(cell) ?? {
         key: this.key(cell),
         state: must(states[this.#int(cell, ints.state)], 'a state'),
         version: this.#float(cell, floats.version),
@@ -146,7 +146,8 @@ export class HeadTable {
   key(cell: number): string {
     const start = (cell & wordMask) * 8 + keyStart;
     return (
-      this.#whole.get(cell)?.key ?? sliceToText(this.#page(cell).bytes, start, start + this.#int(cell, ints.keyBytes))
+      this.#headsOnHeap.get(cell)?.key ??
+      sliceToText(this.#page(cell).bytes, start, start + this.#int(cell, ints.keyBytes))
     );
   }
 

@@ -4,17 +4,17 @@
  */
 import { findRendezvous } from '../../../base/rendezvous.js';
 import type { Claim, JobQueue, RunHead } from './job-queue.js';
-import { aloneMs } from './probation.js';
+import { isolationMs } from './probation.js';
 import { type RecentClaims, scheduledKey } from './run-records.js';
 
 /** The options of a worker that limit its claims. */
-export interface ClaimTerms {
+export interface ClaimLimits {
   readonly takeoversMax: number;
   readonly rateLimit?: { readonly runs: number; readonly perMs: number } | undefined;
 }
 
 /** Limits on the runs that are assigned in one step. */
-interface AssignLimits extends Pick<ClaimTerms, 'takeoversMax'> {
+interface AssignLimits extends Pick<ClaimLimits, 'takeoversMax'> {
   readonly countMax: number;
   /**
    * The workers that are running an attempt in isolation. If undefined, all workers may do so at the same time, as in
@@ -49,15 +49,15 @@ export function assignRuns(
   const assigned = new Map<string, RunHead[]>();
   if (queue.count().waiting === 0) return assigned;
   const free = new Map(concurrencies);
-  const trials = countFreeTrials(free, limits);
+  const isolationsMax = countAllowedIsolations(free, limits);
   const take = (worker = ''): unknown => free.set(worker, (free.get(worker) ?? 0) - 1);
   for (const { claim } of queue.claimed.values()) take(claim?.worker);
-  const places = [...free.values()].reduce((sum, count) => sum + Math.max(0, count), 0);
+  const freeSlots = [...free.values()].reduce((sum, count) => sum + Math.max(0, count), 0);
   let freest: string[] = [];
-  for (const run of findNext(queue, Math.min(places, limits.countMax), trials, limits)) {
+  for (const run of findNext(queue, Math.min(freeSlots, limits.countMax), isolationsMax, limits)) {
     if (freest.length === 0) {
-      const most = Math.max(...free.values());
-      freest = [...free.keys()].filter((worker) => free.get(worker) === most);
+      const freeMax = Math.max(...free.values());
+      freest = [...free.keys()].filter((worker) => free.get(worker) === freeMax);
     }
     const [chosen = ''] = freest.splice(freest.length > 1 ? findRendezvous(toHashKey(run.key), freest) : 0, 1);
     take(chosen);
@@ -70,28 +70,32 @@ export function assignRuns(
  * How many more isolated attempts may begin. A worker in isolation starts no other run, so at most half of the workers,
  * rounded up, are in isolation.
  */
-function countFreeTrials(concurrencies: ReadonlyMap<string, number>, { trying }: AssignLimits): number {
+function countAllowedIsolations(concurrencies: ReadonlyMap<string, number>, { trying }: AssignLimits): number {
   if (trying === undefined) return Infinity;
   const others = [...concurrencies].filter(([worker, count]) => count > 0 && !trying.has(worker));
   return Math.ceil((others.length + trying.size) / 2) - trying.size;
 }
 
-/** The first `count` waiting runs, of which at most `trials` need isolation. */
-function findNext(queue: JobQueue, count: number, trials: number, terms: ClaimTerms): readonly RunHead[] {
-  let left = trials;
-  const next = queue.findReady(count).filter((run) => !isTriedAlone(run, terms) || (left -= 1) >= 0);
+/** The first `count` waiting runs, of which at most `isolationsMax` need isolation. */
+function findNext(queue: JobQueue, count: number, isolationsMax: number, claimLimits: ClaimLimits): readonly RunHead[] {
+  let left = isolationsMax;
+  const next = queue.findReady(count).filter((run) => !needsIsolation(run, claimLimits) || (left -= 1) >= 0);
   return next.slice(0, count);
 }
 
 /** True for a run that is suspected of killing its process, and must be attempted in isolation. */
-export function isTriedAlone({ losses }: RunHead, { takeoversMax }: ClaimTerms): boolean {
-  return aloneMs(losses, takeoversMax) > 0;
+export function needsIsolation({ losses }: RunHead, { takeoversMax }: ClaimLimits): boolean {
+  return isolationMs(losses, takeoversMax) > 0;
 }
 
 /** Chooses which of its assigned runs a worker claims in one step. A run that needs isolation is claimed alone. */
-export function chooseClaims(assigned: readonly RunHead[], terms: ClaimTerms, countMax: number): readonly RunHead[] {
-  const alone = assigned.find((run) => isTriedAlone(run, terms));
-  return (alone === undefined ? assigned : [alone]).slice(0, countMax);
+export function chooseClaims(
+  assigned: readonly RunHead[],
+  claimLimits: ClaimLimits,
+  countMax: number,
+): readonly RunHead[] {
+  const isolated = assigned.find((run) => needsIsolation(run, claimLimits));
+  return (isolated === undefined ? assigned : [isolated]).slice(0, countMax);
 }
 
 /** Claims a run. The attempt counts as a loss until its worker reports an outcome. */
@@ -107,7 +111,7 @@ export function toWaiting(run: RunHead, version = run.version): RunHead {
 /** How many attempts the rate limit allows now. If none, `nextMs` is the time at which that may change. */
 export function findAllowance(
   recent: RecentClaims,
-  { rateLimit }: ClaimTerms,
+  { rateLimit }: ClaimLimits,
   nowMs: number,
 ): { readonly count: number; readonly nextMs: number } {
   if (rateLimit === undefined) return { count: Infinity, nextMs: Infinity };
@@ -121,7 +125,12 @@ export function findAllowance(
  * Records claims for the rate limit. A group has the time of its last claim, so that the limit holds for every sliding
  * window.
  */
-export function addClaims(recent: RecentClaims, { rateLimit }: ClaimTerms, count: number, nowMs: number): RecentClaims {
+export function addClaims(
+  recent: RecentClaims,
+  { rateLimit }: ClaimLimits,
+  count: number,
+  nowMs: number,
+): RecentClaims {
   if (rateLimit === undefined || count === 0) return recent;
   const groups = withinPeriod(recent, rateLimit.perMs, nowMs);
   const groupMs = rateLimit.perMs / groupsPerPeriod;

@@ -5,7 +5,7 @@ import { type Claim, isEndedState, JobQueue, type RunHead, toHead, toQueueKey } 
 import {
   addClaims,
   chooseClaims,
-  type ClaimTerms,
+  type ClaimLimits,
   expireRuns,
   findAllowance,
   type Retention,
@@ -23,10 +23,16 @@ import {
   type ScheduleRecord,
 } from './run-records.js';
 
-type Standing = RunChange['expected'];
+type ClaimState = RunChange['expected'];
 
 /** The wire form of a `RunChange`. */
-export type SentChange = readonly [key: string, expected: Standing, version: number, next: Standing, record: string];
+export type SentChange = readonly [
+  key: string,
+  expected: ClaimState,
+  version: number,
+  next: ClaimState,
+  record: string,
+];
 
 /** True if a change is applied, false if the run is not as expected, and `full` if no more runs may be opened. */
 export type ChangeResult = boolean | 'full';
@@ -65,7 +71,7 @@ export class JournaledQueue {
 
   /** Removes and returns the entries with all changes since the last call. */
   takeEntries(): JournalEntry[] {
-    this.#cut(0);
+    this.#endEntry(0);
     return this.#entries.splice(0);
   }
 
@@ -93,7 +99,7 @@ export class JournaledQueue {
       this.#apply(change);
       applied.push(index);
       if (this.#batches.get(id)?.push(index) === undefined) this.#batches.set(id, [index]);
-      this.#cut();
+      this.#endEntry();
       return true;
     });
   }
@@ -102,14 +108,14 @@ export class JournaledQueue {
   adopt(head: RunHead): void {
     if (this.queue.get(head.key) !== undefined) return;
     this.state.version = Math.max(this.state.version, head.version);
-    this.#set({ ...head, order: this.#next(), size: measure(head.key, String(head.body)) });
-    this.#cut();
+    this.#set({ ...head, order: this.#nextVersion(), size: measure(head.key, String(head.body)) });
+    this.#endEntry();
   }
 
   /** Claims as many of a worker's assigned runs as its limits and unused fences allow. */
   claim(
     assigned: readonly RunHead[],
-    offer: ClaimTerms & Claim & { readonly fences: readonly number[] },
+    offer: ClaimLimits & Claim & { readonly fences: readonly number[] },
     nowMs: number,
   ): readonly RunHead[] {
     const { node, worker, fences } = offer;
@@ -117,16 +123,16 @@ export class JournaledQueue {
     const runs = chooseClaims(assigned, offer, Math.min(count, fences.length));
     this.state.claims = addClaims(this.state.claims, offer, runs.length, nowMs);
     return runs.map((run, index) => {
-      this.#cut();
-      return this.#set(toClaimed(run, { node, worker, fence: fences[index] }, this.#next()));
+      this.#endEntry();
+      return this.#set(toClaimed(run, { node, worker, fence: fences[index] }, this.#nextVersion()));
     });
   }
 
   /** Makes runs wait for a worker, because they are due or have lost their workers. */
   release(runs: readonly RunHead[]): void {
     for (const run of runs) {
-      this.#set(toWaiting(run, this.#next()));
-      this.#cut();
+      this.#set(toWaiting(run, this.#nextVersion()));
+      this.#endEntry();
     }
   }
 
@@ -144,7 +150,7 @@ export class JournaledQueue {
   expire(retention: Retention, stepMax: number): ReturnType<typeof expireRuns> {
     const expired = expireRuns(this.queue, retention, stepMax);
     for (const { key } of expired.runs) this.#delete(key);
-    this.#cut();
+    this.#endEntry();
     return expired;
   }
 
@@ -153,13 +159,13 @@ export class JournaledQueue {
     for (const [key, body] of bodies) {
       const head = this.queue.get(key);
       if (head?.body === sequence) this.#set({ ...head, body });
-      this.#cut();
+      this.#endEntry();
     }
   }
 
   #check([key, expected, version]: SentChange, openMax: number): ChangeResult {
     const head = this.queue.get(key) ?? this.queue.get(toQueueKey(key, true));
-    if (toStanding(head) !== expected || (head?.version ?? 0) !== version) return false;
+    if (toClaimState(head) !== expected || (head?.version ?? 0) !== version) return false;
     const opens = expected === 'unknown' || expected === 'ended';
     return opens && this.queue.open.count >= openMax ? 'full' : true;
   }
@@ -168,13 +174,14 @@ export class JournaledQueue {
     const record = next === 'ended' ? findEnded(body) : findRun(body);
     if (record === undefined) throw new ClusterError('incompatible', 'a run has an unknown format: upgrade this node');
     const before = this.queue.get(toQueueKey(key, expected === 'ended'));
-    const { version, claim } = next === 'claimed' && before ? before : { version: this.#next(), claim: undefined };
+    const { version, claim } =
+      next === 'claimed' && before ? before : { version: this.#nextVersion(), claim: undefined };
     const order = before === undefined || expected === 'ended' ? version : before.order;
     const head = this.#set(toHead(record, { key, version, order, claim, size: measure(key, body), body }));
     if (before !== undefined && before.key !== head.key) this.#delete(before.key);
   }
 
-  #next(): number {
+  #nextVersion(): number {
     return (this.state.version += 1);
   }
 
@@ -195,7 +202,7 @@ export class JournaledQueue {
    * Ends the current entry if it exceeds `sizeMax`. Only called between two changes, so that no change is split across
    * entries.
    */
-  #cut(sizeMax = entrySize): void {
+  #endEntry(sizeMax = entrySize): void {
     if (this.#size <= sizeMax) return;
     this.#entries.push({ state: { ...this.state }, rows: this.#rows, batches: [...this.#batches] });
     this.#rows = [];
@@ -204,7 +211,7 @@ export class JournaledQueue {
   }
 }
 
-function toStanding(head: RunHead | undefined): Standing {
+function toClaimState(head: RunHead | undefined): ClaimState {
   if (head === undefined) return 'unknown';
   if (isEndedState(head.state)) return 'ended';
   return head.claim === undefined ? 'unclaimed' : 'claimed';

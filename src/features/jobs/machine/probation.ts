@@ -5,21 +5,21 @@ import { retryDelayMs } from '../../../base/time/backoff.js';
  * Number of losses after which a run is not suspected yet. One loss is usually caused by the machine, so the runs of a
  * dead node first restart concurrently.
  */
-const usualLossesMax = 1;
+const unsuspectedLossesMax = 1;
 /**
  * Duration of an isolation. It is limited, because the run may be waiting for another one. It grows with each loss, so
  * that a run that kills its process late is identified too.
  */
-const aloneTime = { backoffMs: 10_000, backoffMaxMs: 600_000 };
+const isolationBackoff = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
 /**
  * How long a run that has lost its node this often is attempted in isolation, or 0 if it is not. The last allowed
  * takeover is always isolated.
  */
-export function aloneMs(losses: number, takeoversMax: number): number {
+export function isolationMs(losses: number, takeoversMax: number): number {
   if (losses === 0 || losses > takeoversMax) return 0;
-  if (losses <= usualLossesMax && losses < takeoversMax) return 0;
-  return retryDelayMs(aloneTime, Math.max(0, losses - usualLossesMax - 1));
+  if (losses <= unsuspectedLossesMax && losses < takeoversMax) return 0;
+  return retryDelayMs(isolationBackoff, Math.max(0, losses - unsuspectedLossesMax - 1));
 }
 
 /**

@@ -1,11 +1,11 @@
 import type { JobQueue } from './job-queue.js';
-import { aloneMs } from './probation.js';
+import { isolationMs } from './probation.js';
 
 /**
  * Tracks which workers of a job are running an attempt in isolation. A claim has no timestamp, so an isolation is timed
  * from when this node first sees it.
  */
-export class Trials {
+export class IsolationTracker {
   /** When each claim was first seen, by its token. */
   #sinceMs = new Map<number, number>();
 
@@ -18,7 +18,7 @@ export class Trials {
       if (losses <= 1 || claim === undefined) continue;
       const sinceMs = known.get(version) ?? nowMs;
       this.#sinceMs.set(version, sinceMs);
-      if (nowMs < sinceMs + aloneMs(losses - 1, takeoversMax)) workers.add(claim.worker);
+      if (nowMs < sinceMs + isolationMs(losses - 1, takeoversMax)) workers.add(claim.worker);
     }
     return workers;
   }

@@ -3,7 +3,7 @@ import { createSerializer } from '../../../base/time/serializer.js';
 import { nameToPath } from '../../../state/registry/api/registry-checks.js';
 import { createExpiryWarning } from '../early-expiry.js';
 import type { JobsDeps } from '../job-deps.js';
-import { shards, sizesRoot } from '../job-records.js';
+import { shardCount, sizesRoot } from '../job-records.js';
 import { JobQueue } from '../machine/job-queue.js';
 import { expireRuns } from '../machine/job-rules.js';
 import type { RegistryRuns } from './registry-runs.js';
@@ -26,17 +26,17 @@ const sizeStep = 250_000;
 /** Deletes the ended runs of one job from the registry, one shard at a time. */
 export class EndedCleaner {
   readonly #name: string;
-  readonly #keys: RegistryRuns;
+  readonly #registryRuns: RegistryRuns;
   readonly #deps: JobsDeps;
   readonly #warnEarly: () => void;
-  readonly #inTurn = createSerializer();
+  readonly #serialize = createSerializer();
   /** Characters of ended runs that this node has stored since `noteEnded` last started a cleaning. */
   #written = 0;
   #round: number;
 
-  constructor(name: string, keys: RegistryRuns, deps: JobsDeps) {
+  constructor(name: string, registryRuns: RegistryRuns, deps: JobsDeps) {
     this.#name = name;
-    this.#keys = keys;
+    this.#registryRuns = registryRuns;
     this.#deps = deps;
     this.#warnEarly = createExpiryWarning(name, deps);
     this.#round = Math.floor(deps.clock.wallMs());
@@ -55,7 +55,7 @@ export class EndedCleaner {
     const { calls, logger } = this.#deps;
     // During an upgrade, do not delete runs early for which a stream will have room.
     const isLimited = hasLimits && !calls.isUpgrading();
-    this.#inTurn(() => this.#clean(round % shards, keepMs, isLimited)).catch((error: unknown) => {
+    this.#serialize(() => this.#clean(round % shardCount, keepMs, isLimited)).catch((error: unknown) => {
       if (calls.isRunning) logger.warn('the old runs of a job are not deleted yet', { job: this.#name, error });
     });
   }
@@ -63,20 +63,20 @@ export class EndedCleaner {
   async #clean(shard: number, keepMs: number, isLimited: boolean): Promise<void> {
     const { registry, clock } = this.#deps;
     const queue = new JobQueue();
-    for (const head of await this.#keys.readShard(shard)) queue.set(head);
+    for (const head of await this.#registryRuns.readShard(shard)) queue.set(head);
     const path = nameToPath(sizesRoot, this.#name);
     const { entries } = await registry.list(sizesRoot);
     const others = entries.flatMap((entry) => (entry.path === path ? [] : Number(entry.value) || 0));
     const rest = others.reduce((left, size) => left - size, endedKeysSizeMax);
     const share = Math.max(rest, endedKeysSizeMax / 2 / (others.length + 1));
-    const [countMax, sizeMax] = isLimited ? [endedKeysMax / shards, share / shards] : [Infinity, Infinity];
+    const [countMax, sizeMax] = isLimited ? [endedKeysMax / shardCount, share / shardCount] : [Infinity, Infinity];
     const { runs, isEarly } = expireRuns(queue, { sinceMs: cautiousMs(clock) - keepMs, countMax, sizeMax });
     if (isEarly) this.#warnEarly();
-    await this.#keys.delete(runs);
-    const value = String(Math.round((queue.ended.size * shards) / sizeStep) * sizeStep);
+    await this.#registryRuns.delete(runs);
+    const value = String(Math.round((queue.ended.size * shardCount) / sizeStep) * sizeStep);
     if (value === (entries.find((entry) => entry.path === path)?.value ?? '0')) return;
     await registry.commit({
-      conditions: [{ path: this.#keys.paths.moved, revision: 0 }],
+      conditions: [{ path: this.#registryRuns.paths.moved, revision: 0 }],
       writes: [value === '0' ? { type: 'delete', path } : { type: 'put', path, value }],
     });
   }

@@ -11,7 +11,7 @@ export const runsPerCommit = 32;
  * Prefix of the concurrency in the key of a worker that supports the move to a stream. Earlier releases still parse the
  * value as the same number.
  */
-export const currentMark = '+';
+export const streamSupportPrefix = '+';
 
 const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved'] as const;
 
@@ -43,7 +43,7 @@ export class JobBoard {
   }
 
   get hasLegacyWorker(): boolean {
-    return [...this.nodes.values()].some(({ value }) => !value.startsWith(currentMark));
+    return [...this.nodes.values()].some(({ value }) => !value.startsWith(streamSupportPrefix));
   }
 
   apply(event: RegistryEvent): void {
@@ -102,16 +102,16 @@ export function findOpenHead(entry: RegistryEntry, claim: RegistryEntry | undefi
   if (record === undefined) return undefined;
   const order = entry.created * runsPerCommit + (Number(record.index) || 0);
   const claimed = claim && { version: claim.revision, claim: { node: workerToNode(claim.value), worker: claim.value } };
-  return toHead(record, { ...toPlace(entry), order, ...claimed });
+  return toHead(record, { ...toHeadFields(entry), order, ...claimed });
 }
 
 /** Builds the head of an ended run from its registry entry. Returns `undefined` for an unknown format. */
 export function findEndedHead(entry: RegistryEntry): RunHead | undefined {
   const record = findEnded(entry.value);
-  return record && toHead(record, toPlace(entry));
+  return record && toHead(record, toHeadFields(entry));
 }
 
-function toPlace({ path, value, revision }: RegistryEntry): Parameters<typeof toHead>[1] {
+function toHeadFields({ path, value, revision }: RegistryEntry): Parameters<typeof toHead>[1] {
   const key = path.slice(path.lastIndexOf('/') + 1);
   return { key, version: revision, order: 0, claim: undefined, size: path.length + value.length, body: value };
 }

@@ -13,19 +13,19 @@ import {
   assignRuns,
   chooseClaims,
   findAllowance,
-  isTriedAlone,
+  needsIsolation,
   toClaimed,
   toWaiting,
 } from '../machine/job-rules.js';
 import { findSchedule, readRecentClaims, scheduledKey } from '../machine/run-records.js';
-import { currentMark, type JobBoard, runsPerCommit } from './job-board.js';
+import { streamSupportPrefix, type JobBoard, runsPerCommit } from './job-board.js';
 import { boardSizeMax, delayedSizeMax } from './registry-runs.js';
 
 /**
  * Size at which workers of earlier releases set the marker `full`. It applies while the job has such a worker, which
  * would otherwise set the marker again after each deletion.
  */
-const earlierSizeMax = 2_000_000;
+const legacySizeMax = 2_000_000;
 
 /** A commit that a worker has to make. */
 export interface JobCommit extends RegistryCommit {
@@ -40,19 +40,19 @@ export interface JobCommit extends RegistryCommit {
 export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const own = board.nodes.get(workerName);
-  const value = `${currentMark}${board.moved === undefined ? concurrency : 0}`;
+  const value = `${streamSupportPrefix}${board.moved === undefined ? concurrency : 0}`;
   if (own?.session !== session || own.value !== value) {
     const path = paths.node(workerName);
     return { conditions: [unchanged(path, own)], writes: [{ type: 'put', path, value, session }] };
   }
   if (board.moved !== undefined) return undefined;
-  const sizeMax = board.hasLegacyWorker ? earlierSizeMax : boardSizeMax;
+  const sizeMax = board.hasLegacyWorker ? legacySizeMax : boardSizeMax;
   const commit =
-    findScheduled(job, board) ??
-    findFullMark(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
-    findFullMark(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
-    findDue(job, board) ??
-    findClaims(job, board, { ...own, session }, isQuiet);
+    findScheduleCommit(job, board) ??
+    findFullMarkerCommit(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
+    findFullMarkerCommit(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
+    findDueCommit(job, board) ??
+    findClaimCommit(job, board, { ...own, session }, isQuiet);
   return commit && { ...commit, conditions: [...(commit.conditions ?? []), unchanged(paths.moved, undefined)] };
 }
 
@@ -69,7 +69,7 @@ function stepSchedule({ settings, clock }: JobContext, { schedule, queue }: JobB
   return settings.schedule.step(stored, queue, settings.lateMsMax, clock);
 }
 
-function findScheduled(job: JobContext, board: JobBoard): RegistryCommit | undefined {
+function findScheduleCommit(job: JobContext, board: JobBoard): RegistryCommit | undefined {
   const { record, run } = stepSchedule(job, board);
   if (record === undefined) return undefined;
   const writes = [putRecord(job.paths.schedule, record), ...(run ? [putRecord(job.paths.run(scheduledKey), run)] : [])];
@@ -77,10 +77,14 @@ function findScheduled(job: JobContext, board: JobBoard): RegistryCommit | undef
 }
 
 /** Sets a `full` marker when the used `share` of its limit exceeds 1, and clears it below 0.9. */
-function findFullMark(path: string, mark: RegistryEntry | undefined, share: number): RegistryCommit | undefined {
-  const conditions = [unchanged(path, mark)];
-  if (mark === undefined && share > 1) return { conditions, writes: [{ type: 'put', path, value: '' }] };
-  if (mark !== undefined && share < 0.9) return { conditions, writes: [{ type: 'delete', path }] };
+function findFullMarkerCommit(
+  path: string,
+  marker: RegistryEntry | undefined,
+  share: number,
+): RegistryCommit | undefined {
+  const conditions = [unchanged(path, marker)];
+  if (marker === undefined && share > 1) return { conditions, writes: [{ type: 'put', path, value: '' }] };
+  if (marker !== undefined && share < 0.9) return { conditions, writes: [{ type: 'delete', path }] };
   return undefined;
 }
 
@@ -88,7 +92,7 @@ function findFullMark(path: string, mark: RegistryEntry | undefined, share: numb
  * Ends the delays that are due. This is a commit of its own, so that the assignment depends on no clock, and nodes of
  * earlier releases can claim the runs too.
  */
-function findDue({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
+function findDueCommit({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
   const due = board.queue.findDue(dueNowMs(clock), runsPerCommit);
   if (due.length === 0) return undefined;
   return {
@@ -97,7 +101,7 @@ function findDue({ paths, clock }: JobContext, board: JobBoard): RegistryCommit 
   };
 }
 
-function findClaims(
+function findClaimCommit(
   job: JobContext,
   board: JobBoard,
   own: Required<RegistryEntry>,
@@ -138,7 +142,7 @@ function findClaims(
     conditions.push(unchanged(paths.rate, board.rate));
     writes.push(putRecord(paths.rate, { claims: addClaims(recent, settings, runs.length, clock.wallMs()) }));
   }
-  return { conditions, writes, ...(runs.some((run) => isTriedAlone(run, settings)) && { isAlone: true }) };
+  return { conditions, writes, ...(runs.some((run) => needsIsolation(run, settings)) && { isAlone: true }) };
 }
 
 function unchanged(path: string, entry: RegistryEntry | undefined): RegistryCondition {

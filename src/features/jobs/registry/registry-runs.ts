@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Registry } from '../../../state/registry/api.js';
 import type { RegistryCondition, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
-import { JobPaths, jobsRoot, keyToName, known, putRecord, shards } from '../job-records.js';
+import { JobPaths, jobsRoot, keyToName, requireKnownFormat, putRecord, shardCount } from '../job-records.js';
 import { isEndedState, JobQueue, lastScheduledKey, type RunHead, type RunQuery } from '../machine/job-queue.js';
 import { isEndedRecord, recordToText, type RunChange, scheduledKey } from '../machine/run-records.js';
 import { findEndedHead, findOpenHead, JobBoard, runsPerCommit } from './job-board.js';
@@ -63,7 +63,7 @@ export class RegistryRuns {
    */
   async add(runs: readonly RunChange[], added: Set<string>, nowMs: number): Promise<boolean> {
     for (let batch of toBatches(runs)) {
-      const isFull = await this.#isFullUnwatched(nowMs);
+      const isFull = await this.#isFullWithoutWorkers(nowMs);
       for (let tries = 1; batch.length > 0; tries += 1) {
         if (!isFull && (await this.#commit(batch))) break;
         const found = await Promise.all(batch.map(({ key }) => this.read(key)));
@@ -100,7 +100,7 @@ export class RegistryRuns {
     let first = isEnded ? [] : (await this.readBoard()).queue.list(query);
     if ((!isEnded && query.state !== undefined) || first.length >= query.count) return first;
     // The registry has no index by time, so all shards are read. Reading one at a time keeps each response small.
-    for (let shard = 0; shard < shards; shard += 1) {
+    for (let shard = 0; shard < shardCount; shard += 1) {
       const queue = new JobQueue();
       for (const head of [...first, ...(await this.readShard(shard))]) queue.set(head);
       first = queue.list(query);
@@ -140,7 +140,7 @@ export class RegistryRuns {
    * Whether a job without workers is full. Only workers set the marker `full`, so nothing else would keep such a job
    * from filling the registry.
    */
-  async #isFullUnwatched(nowMs: number): Promise<boolean> {
+  async #isFullWithoutWorkers(nowMs: number): Promise<boolean> {
     if (this.#unmeasured < sizePerMeasure) return false;
     const measure = async (): Promise<boolean> =>
       (await this.#registry.list(this.paths.nodes)).entries.length === 0 &&
@@ -155,8 +155,8 @@ export class RegistryRuns {
   }
 
   async #commit(changes: readonly RunChange[]): Promise<boolean> {
-    const marks = absent(this.paths.moved, ...this.#fullMarks(changes));
-    const conditions = [...marks, ...changes.flatMap((change) => this.#toConditions(change))];
+    const markers = absent(this.paths.moved, ...this.#listFullMarkers(changes));
+    const conditions = [...markers, ...changes.flatMap((change) => this.#toConditions(change))];
     // Earlier releases order the runs of one commit by their writes, but by their paths after a snapshot. Sorting makes
     // both orders agree.
     const sorted = changes.toSorted((left, right) => (left.key < right.key ? -1 : 1));
@@ -185,29 +185,29 @@ export class RegistryRuns {
    * The `full` markers that must be absent for these changes. A delayed run needs capacity of both kinds, or runs that
    * become due could grow without limit.
    */
-  #fullMarks(changes: readonly RunChange[]): readonly string[] {
+  #listFullMarkers(changes: readonly RunChange[]): readonly string[] {
     if (changes.every(({ expected }) => expected === 'claimed' || expected === 'unclaimed')) return [];
     const isDelayed = changes.some(({ record }) => !isEndedRecord(record) && record.dueAtMs !== undefined);
     return isDelayed ? [this.paths.full, this.paths.fullOfDelayed] : [this.paths.full];
   }
 
   async #checkCapacity(changes: readonly RunChange[], wasFull: boolean): Promise<void> {
-    const marks = await Promise.all(this.#fullMarks(changes).map((path) => this.#registry.get(path)));
-    if (!wasFull && marks.every((mark) => mark === undefined)) return;
+    const markers = await Promise.all(this.#listFullMarkers(changes).map((path) => this.#registry.get(path)));
+    if (!wasFull && markers.every((marker) => marker === undefined)) return;
     const limits = `a job holds ${delayedSizeMax / 1e6} MB of delayed runs, and ${boardSizeMax / 1e6} MB of others`;
-    const advice = marks.length === 1 ? 'try later, or raise concurrency' : `${limits}; try later, or cancel some`;
+    const advice = markers.length === 1 ? 'try later, or raise concurrency' : `${limits}; try later, or cancel some`;
     throw new ClusterError('overloaded', `too many runs of ${this.#name} wait: ${advice}`, { ran: false });
   }
 
   async #readOpen(key: string): Promise<RunHead | undefined> {
     const path = this.paths.run(key);
     const [entry, claim] = (await this.#registry.list(path)).entries;
-    return entry?.path === path ? known(path, findOpenHead(entry, claim)) : undefined;
+    return entry?.path === path ? requireKnownFormat(path, findOpenHead(entry, claim)) : undefined;
   }
 
   async #readEnded(key: string): Promise<RunHead | undefined> {
     const entry = await this.#registry.get(this.paths.ended(key));
-    return entry && known(entry.path, findEndedHead(entry));
+    return entry && requireKnownFormat(entry.path, findEndedHead(entry));
   }
 }
 

@@ -2,10 +2,10 @@
 import type { Registry } from '../../../state/registry/api.js';
 import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../../state/registry/api/registry-checks.js';
-import { blockerName, JobPaths, shards, sizesRoot } from '../job-records.js';
+import { blockerName, JobPaths, shardCount, sizesRoot } from '../job-records.js';
 import { toCursor } from '../machine/job-queue.js';
 import { findSchedule, type RecentClaims } from '../machine/run-records.js';
-import { currentMark, type JobBoard, workerToNode } from '../registry/job-board.js';
+import { streamSupportPrefix, type JobBoard, workerToNode } from '../registry/job-board.js';
 import type { RegistryRuns } from '../registry/registry-runs.js';
 import type { QueueJournal } from './queue-journal.js';
 
@@ -16,7 +16,7 @@ import type { QueueJournal } from './queue-journal.js';
 export const movedSchedule = '{"format":3}';
 
 /** The value of the marker `moved` after the job's original stream, and with it the last fencing token, was lost. */
-export const renewedMark = 'renewed';
+export const renewedMarker = 'renewed';
 
 const runsPerStep = 1000;
 
@@ -28,10 +28,10 @@ export async function hasForeignWorker(job: string, registry: Registry, members:
   const paths = new JobPaths(job);
   const workers = (await registry.list(paths.nodes)).entries.filter(({ path }) => path !== paths.node(blockerName));
   const canFollow = ({ path, value }: RegistryEntry): boolean =>
-    value.startsWith(currentMark) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
+    value.startsWith(streamSupportPrefix) && members.includes(workerToNode(path.slice(paths.nodes.length + 1)));
   if (workers.length > 0) return !workers.every(canFollow);
   // A schedule or ended runs show that the job has had a worker, which may only be restarting.
-  for (const path of [paths.schedule, ...Array.from({ length: shards }, (_none, shard) => paths.shard(shard))]) {
+  for (const path of [paths.schedule, ...Array.from({ length: shardCount }, (_none, shard) => paths.shard(shard))]) {
     if ((await registry.list(path)).entries.length > 0) return true;
   }
   return false;
@@ -48,7 +48,7 @@ export async function markMoved(job: string, registry: Registry, members: readon
       conditions: [unmoved],
       writes: [{ ...blocker, session: (await registry.session()).id }],
     });
-    if (!blocked.committed) return await hasMark(paths, registry);
+    if (!blocked.committed) return await hasMovedMarker(paths, registry);
     if (await hasForeignWorker(job, registry, members)) return false;
     const { value = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
     const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
@@ -70,7 +70,7 @@ export async function markMoved(job: string, registry: Registry, members: readon
 }
 
 /** True if the runs of a job are in its stream. */
-export async function hasMark(paths: JobPaths, registry: Registry): Promise<boolean> {
+export async function hasMovedMarker(paths: JobPaths, registry: Registry): Promise<boolean> {
   return (await registry.get(paths.moved)) !== undefined;
 }
 
@@ -80,14 +80,14 @@ export async function hasMark(paths: JobPaths, registry: Registry): Promise<bool
  */
 export async function importEnded(
   journal: QueueJournal,
-  keys: RegistryRuns,
-  mark: RegistryEntry,
+  registryRuns: RegistryRuns,
+  marker: RegistryEntry,
   { claims, nowMs }: { readonly claims: RecentClaims; readonly nowMs: number },
 ): Promise<void> {
   const { machine } = journal;
   let hasLeftovers = false;
-  for (let shard = 0; shard < shards; shard += 1) {
-    const runs = await keys.readShard(shard);
+  for (let shard = 0; shard < shardCount; shard += 1) {
+    const runs = await registryRuns.readShard(shard);
     for (const run of runs) machine.adopt(run);
     hasLeftovers ||= runs.length > 0;
     await journal.stored();
@@ -96,11 +96,12 @@ export async function importEnded(
   // has issued fewer than one per microsecond.
   const version = Math.max(
     machine.state.version,
-    mark.value === renewedMark ? Math.floor(nowMs) * 1000 : mark.revision,
+    marker.value === renewedMarker ? Math.floor(nowMs) * 1000 : marker.revision,
   );
   const schedule =
-    machine.state.schedule ?? (mark.value === renewedMark ? { plan: '', untilMs: nowMs } : findSchedule(mark.value));
-  machine.update({ version, schedule, claims, hasLeftovers, imported: mark.revision });
+    machine.state.schedule ??
+    (marker.value === renewedMarker ? { plan: '', untilMs: nowMs } : findSchedule(marker.value));
+  machine.update({ version, schedule, claims, hasLeftovers, imported: marker.revision });
   await journal.stored();
 }
 
@@ -108,20 +109,20 @@ export async function importEnded(
  * Moves the open runs from the registry into the stream. A program of an earlier release can add more to the registry
  * at any time.
  */
-export async function importOpen(journal: QueueJournal, keys: RegistryRuns, board: JobBoard): Promise<void> {
+export async function importOpen(journal: QueueJournal, registryRuns: RegistryRuns, board: JobBoard): Promise<void> {
   for (let after = ''; ;) {
     const runs = board.queue.list({ after, count: runsPerStep });
     const last = runs.at(-1);
     if (last === undefined) return;
     for (const run of runs) journal.machine.adopt(run);
     await journal.confirmed();
-    await keys.delete(runs);
+    await registryRuns.delete(runs);
     after = toCursor(last);
   }
 }
 
 /** Deletes from the registry the ended runs that `importEnded` has copied. */
-export async function deleteLeftovers(journal: QueueJournal, keys: RegistryRuns): Promise<void> {
-  for (let shard = 0; shard < shards; shard += 1) await keys.delete(await keys.readShard(shard));
+export async function deleteLeftovers(journal: QueueJournal, registryRuns: RegistryRuns): Promise<void> {
+  for (let shard = 0; shard < shardCount; shard += 1) await registryRuns.delete(await registryRuns.readShard(shard));
   journal.machine.update({ hasLeftovers: false });
 }

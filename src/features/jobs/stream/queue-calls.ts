@@ -16,12 +16,12 @@ type Client = ServiceClient<typeof queueContract.methods>;
 export type QueueCall<T> = (client: Client, options: { readonly node: string }) => Promise<T>;
 
 /** Timeout of a call. The leader responds to a poll or a wait within three seconds. */
-const callMs = 8000;
+const callTimeoutMs = 8000;
 /**
  * How long an upgrade is assumed to continue after the last outdated member without a data directory was seen. Such
  * programs are often upgraded long after the servers, and one that is gone may only be restarting.
  */
-const restartMs = 180_000;
+const restartGraceMs = 180_000;
 
 /**
  * The name of a job's stream. A job name that is not valid for a stream is sanitized, and gets a hash to keep it
@@ -39,7 +39,7 @@ export class QueueCalls {
   readonly #client: Client;
   #ids = 0;
   /** When a member of an earlier release without a data directory was last seen. */
-  #earlierAtMs = -Infinity;
+  #legacySeenAtMs = -Infinity;
 
   constructor(host: FeatureHost) {
     this.#host = host;
@@ -68,10 +68,10 @@ export class QueueCalls {
     const others = membership.members().filter(({ name, epoch, status }) => {
       return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
     });
-    const earlier = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
+    const legacy = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
     const mayStore = byHello(links, dataDirectoryCapability, 'capable');
-    if (earlier.some((name) => !mayStore({ name }))) this.#earlierAtMs = nowMs;
-    return (earlier.length > 0 || nowMs < this.#earlierAtMs + restartMs) && this.listServers().length > 0;
+    if (legacy.some((name) => !mayStore({ name }))) this.#legacySeenAtMs = nowMs;
+    return (legacy.length > 0 || nowMs < this.#legacySeenAtMs + restartGraceMs) && this.listServers().length > 0;
   }
 
   /**
@@ -81,7 +81,7 @@ export class QueueCalls {
   async move(job: string): Promise<void> {
     const rank = (node: string): number => hashText(`${node}/${job}`);
     for (const node of this.listServers().toSorted((left, right) => rank(left) - rank(right))) {
-      if (await runOutside(() => this.#client.move({ job }, { node, timeoutMs: callMs }))) return;
+      if (await runOutside(() => this.#client.move({ job }, { node, timeoutMs: callTimeoutMs }))) return;
     }
   }
 
@@ -95,7 +95,7 @@ export class QueueCalls {
     if (place?.present !== true) {
       throw new ClusterError('unavailable', `stream ${stream} has the runs of this job, and no member serves it now`);
     }
-    const options = { node: place.home, timeoutMs: callMs, [retriedByCaller]: isTransient };
+    const options = { node: place.home, timeoutMs: callTimeoutMs, [retriedByCaller]: isTransient };
     return runOutside(() => call(this.#client, options));
   }
 }

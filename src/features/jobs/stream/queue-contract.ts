@@ -2,15 +2,15 @@ import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { JobSchedule } from '../job-schedule.js';
 import type { JobListState } from '../job-states.js';
 import type { RunHead, RunQuery } from '../machine/job-queue.js';
-import type { ClaimTerms } from '../machine/job-rules.js';
+import type { ClaimLimits } from '../machine/job-rules.js';
 import type { ChangeResult, SentChange } from '../machine/journaled-queue.js';
 
-interface AboutJob {
+interface JobRef {
   readonly job: string;
 }
 
 /** Changes that one node sends together. A retry with the same id gets the same results. */
-export interface ChangeBatch extends AboutJob {
+export interface ChangeBatch extends JobRef {
   readonly id: string;
   readonly changes: readonly SentChange[];
 }
@@ -19,7 +19,7 @@ export interface ChangeBatch extends AboutJob {
  * A worker's request for runs. It carries the worker's whole state, so that a lost response or a new leader needs no
  * extra step.
  */
-export interface Poll extends AboutJob, ClaimTerms {
+export interface Poll extends JobRef, ClaimLimits {
   /** The name of the worker's lease in the registry. */
   readonly worker: string;
   readonly node: string;
@@ -34,7 +34,7 @@ export interface Poll extends AboutJob, ClaimTerms {
 }
 
 /** How the claims of a worker at the leader differ from the `tokens` of its poll. */
-export interface PollAnswer {
+export interface PollResponse {
   readonly claimed: readonly RunHead[];
   readonly ended: readonly number[];
 }
@@ -47,15 +47,15 @@ export const queueContract = defineService('scalebus.job-queues', {
   version: '1.0.0',
   methods: {
     /** Requests a stream for the job. Returns true if the job has one afterwards. */
-    move: call<AboutJob, boolean>(),
+    move: call<JobRef, boolean>(),
     change: call<ChangeBatch, readonly ChangeResult[]>(),
-    poll: call<Poll, PollAnswer>(),
+    poll: call<Poll, PollResponse>(),
     /** Makes the leader respond to the open poll of a worker immediately. */
-    interrupt: call<AboutJob & { readonly worker: string }>(),
-    read: call<AboutJob & { readonly key: string }, RunHead | undefined>(),
+    interrupt: call<JobRef & { readonly worker: string }>(),
+    read: call<JobRef & { readonly key: string }, RunHead | undefined>(),
     /** Waits for a run to end. Returns `undefined` if it does not end within a few seconds. */
-    wait: call<AboutJob & { readonly key: string }, RunHead | undefined>(),
-    list: call<AboutJob & { readonly query: RunQuery }, readonly RunHead[]>(),
-    count: call<AboutJob, Record<JobListState, number>>(),
+    wait: call<JobRef & { readonly key: string }, RunHead | undefined>(),
+    list: call<JobRef & { readonly query: RunQuery }, readonly RunHead[]>(),
+    count: call<JobRef, Record<JobListState, number>>(),
   },
 });

@@ -33,7 +33,7 @@ export class QueueJournal {
   /** The latest write, which may be finished, in flight or queued. */
   #written: Promise<void> = Promise.resolve();
   /** True if a write is queued but has not taken its entries yet, so that new changes can still join it. */
-  #isWritePlanned = false;
+  #isWriteQueued = false;
   #isClosed = false;
   /** The sequence of the oldest entry that a run may still need. */
   #first = 0;
@@ -76,8 +76,8 @@ export class QueueJournal {
    * share the next one.
    */
   stored(): Promise<void> {
-    if (this.#isWritePlanned || !this.machine.hasChanges) return this.#written;
-    this.#isWritePlanned = true;
+    if (this.#isWriteQueued || !this.machine.hasChanges) return this.#written;
+    this.#isWriteQueued = true;
     this.#written = this.#written.then(() => this.#writeAll());
     return this.#written;
   }
@@ -126,7 +126,7 @@ export class QueueJournal {
   }
 
   async #writeAll(): Promise<void> {
-    this.#isWritePlanned = false;
+    this.#isWriteQueued = false;
     const entries = this.machine.takeEntries();
     try {
       while (entries.length > 0) await this.#write(entries.splice(0, entriesPerWrite));
@@ -162,11 +162,11 @@ export class QueueJournal {
     return bodies;
   }
 
-  async #readBodies(wanted: number): Promise<ReadonlyMap<string, string> | undefined> {
+  async #readBodies(requested: number): Promise<ReadonlyMap<string, string> | undefined> {
     let bodies: ReadonlyMap<string, string> | undefined;
-    await this.#read(wanted, readBytes, (sequence, text) => {
+    await this.#read(requested, readBytes, (sequence, text) => {
       this.#remember(sequence, text);
-      if (sequence === wanted) bodies = this.#findBodies(sequence);
+      if (sequence === requested) bodies = this.#findBodies(sequence);
     });
     return bodies;
   }
@@ -184,13 +184,13 @@ export class QueueJournal {
    * Reads entries from `from`, and returns the next sequence. A gap is an error, because skipping it could repeat
    * finished runs.
    */
-  async #read(from: number, bytes: number, see: (sequence: number, text: string) => void): Promise<number> {
+  async #read(from: number, bytes: number, onEntry: (sequence: number, text: string) => void): Promise<number> {
     this.checkOpen();
     const { log, name } = this.#hosted.leader;
     const reader = log.read(from);
     const batches = await reader.next(bytes).finally(() => reader.close());
     const onEvent = (event: StreamEvent): void =>
-      event.topic === topic ? see(event.sequence, String(event.value)) : undefined;
+      event.topic === topic ? onEntry(event.sequence, String(event.value)) : undefined;
     const onGap = ({ reason, from: first, to }: StreamGap): void => {
       if (first === to) return;
       throw new ClusterError(

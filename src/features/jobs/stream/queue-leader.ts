@@ -17,7 +17,7 @@ import { WaitingAge } from '../machine/waiting-age.js';
 import { JobBoard } from '../registry/job-board.js';
 import { RegistryRuns } from '../registry/registry-runs.js';
 import { deleteLeftovers, importEnded, importOpen, movedSchedule } from './job-move.js';
-import type { ChangeBatch, Poll, PollAnswer } from './queue-contract.js';
+import type { ChangeBatch, Poll, PollResponse } from './queue-contract.js';
 import type { QueueJournal } from './queue-journal.js';
 import { WorkerPolls } from './worker-polls.js';
 
@@ -32,7 +32,7 @@ const endedRunsMax = 1_000_000;
 /** Size of the ended runs above which the oldest are deleted early. */
 const endedBytesMax = 1024 * 1024 * 1024;
 /** Number of ended runs that a job may retain even while other jobs fill the heap. */
-const endedRunsLeast = 10_000;
+const endedRunsMin = 10_000;
 /** Maximum number of runs that become due, or expire, in one step. */
 const runsPerStep = 2000;
 const tickMs = 1000;
@@ -72,7 +72,7 @@ export class QueueLeader {
   readonly #job: string;
   readonly #deps: JobsDeps;
   readonly #host: LeaderHost;
-  readonly #keys: RegistryRuns;
+  readonly #registryRuns: RegistryRuns;
   /** The job's registry keys: leases, claims from before the move, and runs that earlier releases add. */
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
@@ -83,8 +83,8 @@ export class QueueLeader {
   readonly #age = new WaitingAge();
   #watch: Subscription | undefined;
   #isServing = false;
-  /** The earliest time for the next `#tend`. `Infinity` while one is running. */
-  #tendAtMs = 0;
+  /** The earliest time for the next `#maintain`. `Infinity` while one is running. */
+  #maintainAtMs = 0;
   #reviewAtMs = 0;
   #hasWarned = false;
 
@@ -93,8 +93,8 @@ export class QueueLeader {
     this.#job = job;
     this.#deps = deps;
     this.#host = host;
-    this.#keys = new RegistryRuns(job, deps.registry);
-    this.#board = new JobBoard(this.#keys.paths.live);
+    this.#registryRuns = new RegistryRuns(job, deps.registry);
+    this.#board = new JobBoard(this.#registryRuns.paths.live);
     this.#polls = new WorkerPolls(journal.machine, deps.clock);
     this.#alarm = new Alarm(deps.clock, () => this.#step());
     this.#warnEarly = createExpiryWarning(job, deps);
@@ -104,16 +104,16 @@ export class QueueLeader {
     const [journal, board] = [this.journal, this.#board];
     await journal.replay();
     // The snapshot is newer than every claim in the stream, so a lease that is missing from it has ended.
-    await within(this.#deps.clock, snapshotMs, this.#follow(), 'the registry does not answer');
+    await within(this.#deps.clock, snapshotMs, this.#startWatch(), 'the registry does not answer');
     const { moved, rate, queue } = board;
     if (moved === undefined) throw new ClusterError('unavailable', `the registry has the runs of ${this.#job}`);
     if (journal.machine.state.imported !== moved.revision) {
-      await importEnded(journal, this.#keys, moved, {
+      await importEnded(journal, this.#registryRuns, moved, {
         claims: readRecentClaims(rate?.value),
         nowMs: this.#deps.clock.wallMs(),
       });
     }
-    if (queue.open.count > 0) await importOpen(journal, this.#keys, board);
+    if (queue.open.count > 0) await importOpen(journal, this.#registryRuns, board);
     this.#isServing = true;
     this.#releaseLost();
   }
@@ -137,10 +137,10 @@ export class QueueLeader {
     return results;
   }
 
-  async poll(poll: Poll): Promise<PollAnswer> {
-    const answer = this.#polls.add(poll);
+  async poll(poll: Poll): Promise<PollResponse> {
+    const response = this.#polls.add(poll);
     this.#step();
-    const { claimed, ended } = await answer;
+    const { claimed, ended } = await response;
     this.journal.checkOpen();
     if (claimed.length + ended.length === 0) {
       if (this.#board.leases.has(poll.worker)) return { claimed, ended };
@@ -162,7 +162,7 @@ export class QueueLeader {
   async read(key: string): Promise<RunHead | undefined> {
     const { queue } = this.journal.machine;
     const head = queue.get(key) ?? queue.get(toQueueKey(key, true));
-    return (await this.#show(head === undefined ? [] : [head]))[0];
+    return (await this.#loadConfirmed(head === undefined ? [] : [head]))[0];
   }
 
   async wait(key: string): Promise<RunHead | undefined> {
@@ -177,7 +177,7 @@ export class QueueLeader {
   }
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
-    return this.#show(this.journal.machine.queue.list(query));
+    return this.#loadConfirmed(this.journal.machine.queue.list(query));
   }
 
   async count(): Promise<Record<JobListState, number>> {
@@ -194,15 +194,15 @@ export class QueueLeader {
   }
 
   /** Loads the bodies of runs for a response, and waits until their state is confirmed. */
-  async #show(heads: readonly RunHead[]): Promise<readonly RunHead[]> {
+  async #loadConfirmed(heads: readonly RunHead[]): Promise<readonly RunHead[]> {
     const [loaded] = await Promise.all([this.journal.load(heads), this.journal.confirmed()]);
     return loaded;
   }
 
   /** Starts the watch of the job's registry keys. Resolves with the first snapshot. */
-  #follow(): Promise<void> {
+  #startWatch(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#watch = this.#deps.registry.watch(this.#keys.paths.live).subscribe({
+      this.#watch = this.#deps.registry.watch(this.#registryRuns.paths.live).subscribe({
         next: (event) => {
           this.#board.apply(event);
           if (this.#isServing) this.#releaseLost();
@@ -241,17 +241,17 @@ export class QueueLeader {
     clock.expect?.(nextMs, tickMs);
     this.#alarm.set(clock.now() + Math.max(1, sleepMs));
     if (machine.hasChanges) journal.stored().catch((error: unknown) => this.#fail(error));
-    if (clock.now() < this.#tendAtMs) return;
-    this.#tendAtMs = Infinity;
-    void this.#tend()
+    if (clock.now() < this.#maintainAtMs) return;
+    this.#maintainAtMs = Infinity;
+    void this.#maintain()
       .catch((error: unknown) => this.#report(error))
-      .finally(() => (this.#tendAtMs = clock.now() + tickMs));
+      .finally(() => (this.#maintainAtMs = clock.now() + tickMs));
   }
 
   /** Deletes a batch of old runs. Returns true if more may have to be deleted. */
   #expire(): boolean {
     const { machine } = this.journal;
-    const fitting = Math.max(endedRunsLeast, machine.queue.ended.count + this.#host.measureRoom().all);
+    const fitting = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureRoom().all);
     // Round to whole seconds, so that runs expire together and share a write.
     const sinceMs = Math.floor(cautiousMs(this.#deps.clock) / 1000) * 1000 - this.#polls.keepMs;
     const retention = { sinceMs, countMax: Math.min(endedRunsMax, fitting), sizeMax: endedBytesMax };
@@ -261,23 +261,23 @@ export class QueueLeader {
   }
 
   /** Background work: compacts the log, imports runs from the registry, and checks the schedule and the replicas. */
-  async #tend(): Promise<void> {
-    const [journal, keys] = [this.journal, this.#keys];
+  async #maintain(): Promise<void> {
+    const [journal, registryRuns] = [this.journal, this.#registryRuns];
     const { registry, clock } = this.#deps;
     await journal.compact();
     // Read the registry again, because the watch may still show runs that were already imported and have ended since.
-    if (this.#board.queue.open.count > 0) await importOpen(journal, keys, await keys.readBoard());
+    if (this.#board.queue.open.count > 0) await importOpen(journal, registryRuns, await registryRuns.readBoard());
     const { hasLeftovers, schedule } = journal.machine.state;
-    if (hasLeftovers === true) await deleteLeftovers(journal, keys);
+    if (hasLeftovers === true) await deleteLeftovers(journal, registryRuns);
     if (this.#board.schedule === undefined) {
       // An operator has deleted the schedule key, as `checkSchedule` advises, so the schedule is reset to now.
       if (schedule !== undefined) journal.machine.update({ schedule: { ...schedule, untilMs: clock.wallMs() } });
       await journal.stored();
-      await registry.put(keys.paths.schedule, movedSchedule);
+      await registry.put(registryRuns.paths.schedule, movedSchedule);
     }
     if (clock.now() < this.#reviewAtMs) return;
     this.#reviewAtMs = clock.now() + reviewMs;
-    if (schedule !== undefined) checkSchedule(schedule, keys.paths.schedule, this.#deps);
+    if (schedule !== undefined) checkSchedule(schedule, registryRuns.paths.schedule, this.#deps);
     await this.#host.reviewReplicas();
   }
 
@@ -287,8 +287,11 @@ export class QueueLeader {
   }
 
   #report(error: unknown): void {
-    const isNews = !isTransient(error) && !this.#hasWarned && this.#deps.calls.isRunning;
-    this.#hasWarned ||= isNews;
-    this.#deps.logger[isNews ? 'warn' : 'debug']('the leader of a job has to repeat a step', { job: this.#job, error });
+    const shouldWarn = !isTransient(error) && !this.#hasWarned && this.#deps.calls.isRunning;
+    this.#hasWarned ||= shouldWarn;
+    this.#deps.logger[shouldWarn ? 'warn' : 'debug']('the leader of a job has to repeat a step', {
+      job: this.#job,
+      error,
+    });
   }
 }

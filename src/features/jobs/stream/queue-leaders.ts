@@ -13,7 +13,7 @@ import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import { streams as streamsFeature } from '../../../state/streams/feature.js';
 import type { JobsDeps } from '../job-deps.js';
 import { JobPaths } from '../job-records.js';
-import { hasForeignWorker, hasMark, markMoved, renewedMark } from './job-move.js';
+import { hasForeignWorker, hasMovedMarker, markMoved, renewedMarker } from './job-move.js';
 import { jobToStream } from './queue-calls.js';
 import { type LeaderHost, QueueLeader } from './queue-leader.js';
 import { QueueJournal } from './queue-journal.js';
@@ -23,7 +23,7 @@ const bytesPerRun = 125;
 /** Minimum time between two replays of a queue, for example when every write fails. */
 const reopenMs = 1000;
 /** How long a move waits for the followers of a new stream. After that, a later move tries again. */
-const followersMs = 2000;
+const followersTimeoutMs = 2000;
 
 /**
  * Manages the `QueueLeader` of each job whose stream this node leads, and moves jobs to streams. A leader is opened at
@@ -37,8 +37,8 @@ export class QueueLeaders {
     { readonly leader: QueueLeader; readonly opened: Promise<void>; readonly atMs: number }
   >();
   /** For each job whose queue could not be read, the function that clears its warning. */
-  readonly #clearConcerns = new Map<string, () => void>();
-  readonly #inTurn = createSerializer();
+  readonly #clearWarnings = new Map<string, () => void>();
+  readonly #serialize = createSerializer();
   /** Number of runs that all leaders of this node together may keep in memory. */
   readonly #runsMax: number;
   #unlisten: (() => void) | undefined;
@@ -72,11 +72,11 @@ export class QueueLeaders {
   move(job: string): Promise<boolean> {
     const { calls, registry: keys } = this.#deps;
     return runOutside(async () => {
-      const state = await this.#inTurn(() => this.#prepareMove(job));
+      const state = await this.#serialize(() => this.#prepareMove(job));
       if (state !== 'prepared') return state === 'moved';
       // Wait outside the serializer, so that other moves can proceed meanwhile.
       if (!(await this.#awaitFollowers(job))) return false;
-      return this.#inTurn(async () => calls.isRunning && markMoved(job, keys, this.#listMembers()));
+      return this.#serialize(async () => calls.isRunning && markMoved(job, keys, this.#listMembers()));
     });
   }
 
@@ -101,12 +101,12 @@ export class QueueLeaders {
     if (present > 1 && strict !== true) {
       throw new ClusterError('incompatible', `stream ${stream} of a job has replicas, so it must be strict`);
     }
-    const reviewCopies = async (): Promise<void> => {
-      const copies = await this.#findCopies();
-      if (copies !== undefined && copies > present) await streams.update(stream, toSettings(copies));
+    const reviewReplicas = async (): Promise<void> => {
+      const replicas = await this.#findReplicaCount();
+      if (replicas !== undefined && replicas > present) await streams.update(stream, toSettings(replicas));
     };
     return new QueueLeader(job, new QueueJournal(hosted, streams), this.#deps, {
-      reviewReplicas: reviewCopies,
+      reviewReplicas,
       measureRoom: () => this.#measureRoom(),
     });
   }
@@ -116,7 +116,7 @@ export class QueueLeaders {
     if (atMs > clock.now()) await sleep(clock, atMs - clock.now());
     try {
       await leader.open();
-      this.#clearConcerns.get(job)?.();
+      this.#clearWarnings.get(job)?.();
     } catch (error) {
       const hasMoved = !leader.journal.isOpen && readField(error, 'code') !== 'disk-full';
       leader.close();
@@ -126,8 +126,8 @@ export class QueueLeaders {
         });
       }
       const remedy = `fix the cause that the message names, or remove stream ${jobToStream(job)} to give up all runs`;
-      const concern = { kind: 'stopped', subject: `job ${job}`, message: errorText(error), remedy } as const;
-      this.#clearConcerns.set(job, healthOf(this.#host).raise(concern));
+      const warning = { kind: 'stopped', subject: `job ${job}`, message: errorText(error), remedy } as const;
+      this.#clearWarnings.set(job, healthOf(this.#host).raise(warning));
       throw error;
     }
   }
@@ -137,7 +137,7 @@ export class QueueLeaders {
       if (leader.journal.isOpen) continue;
       leader.close();
       this.#leaders.delete(job);
-      this.#clearConcerns.get(job)?.();
+      this.#clearWarnings.get(job)?.();
     }
   }
 
@@ -156,11 +156,11 @@ export class QueueLeaders {
 
   async #prepareMove(job: string): Promise<'refused' | 'prepared' | 'moved'> {
     const { calls, registry: keys } = this.#deps;
-    const copies = await this.#findCopies();
-    if (copies === undefined) return 'refused';
-    const isMoved = await hasMark(new JobPaths(job), keys);
+    const replicas = await this.#findReplicaCount();
+    if (replicas === undefined) return 'refused';
+    const isMoved = await hasMovedMarker(new JobPaths(job), keys);
     if (!isMoved && (calls.isUpgrading() || (await hasForeignWorker(job, keys, this.#listMembers())))) return 'refused';
-    await this.#prepareStream(job, copies, isMoved);
+    await this.#prepareStream(job, replicas, isMoved);
     return isMoved ? 'moved' : 'prepared';
   }
 
@@ -174,10 +174,10 @@ export class QueueLeaders {
       const place = directory.find(jobToStream(job));
       return place?.present === true && (place.copies?.length ?? 0) + 1 >= (place.definition.copies ?? 1);
     };
-    return waitUntil(this.#deps.clock, followersMs, areInSync, (check) => streams.listen(check));
+    return waitUntil(this.#deps.clock, followersTimeoutMs, areInSync, (check) => streams.listen(check));
   }
 
-  async #prepareStream(job: string, copies: 1 | 2 | 3, isMoved: boolean): Promise<void> {
+  async #prepareStream(job: string, replicas: 1 | 2 | 3, isMoved: boolean): Promise<void> {
     const { calls, registry: keys, logger } = this.#deps;
     const stream = jobToStream(job);
     const { streams } = await this.#host.use(streamsFeature);
@@ -185,16 +185,16 @@ export class QueueLeaders {
       await streams.open(stream);
     } catch (error) {
       if (readField(error, 'code') !== 'not-found' || !calls.isRunning) throw error;
-      if (isMoved) await keys.put(new JobPaths(job).moved, renewedMark);
-      await streams.join(stream, toSettings(copies));
+      if (isMoved) await keys.put(new JobPaths(job).moved, renewedMarker);
+      await streams.join(stream, toSettings(replicas));
       if (isMoved) {
         logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });
       }
     }
     // In a cluster that has shrunk to one voter, the registry keeps working, but a strict stream would wait for a
     // follower.
-    if (copies === 1 && calls.listServers().length === 1 && streams.definitionOf(stream)?.strict === true) {
-      await streams.update(stream, toSettings(copies));
+    if (replicas === 1 && calls.listServers().length === 1 && streams.definitionOf(stream)?.strict === true) {
+      await streams.update(stream, toSettings(replicas));
     }
   }
 
@@ -202,18 +202,23 @@ export class QueueLeaders {
    * The number of replicas for a job's stream: as many as the registry has voters, up to three. `undefined` if there
    * are too few nodes, or this node cannot determine it.
    */
-  async #findCopies(): Promise<1 | 2 | 3 | undefined> {
+  async #findReplicaCount(): Promise<1 | 2 | 3 | undefined> {
     const { admin, voters } = await this.#host.use(registry);
     // The data directory of a pod may vanish with it. With an external registry, only the option `copies` shows that
     // directories are durable.
     if (admin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
-    const wanted = admin === undefined ? 3 : Math.min(3, voters().length);
+    const desired = admin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;
-    if (!calls.isRunning || calls.listServers().length < wanted) return undefined;
-    return ([1, 2, 3] as const).find((copies) => copies === wanted);
+    if (!calls.isRunning || calls.listServers().length < desired) return undefined;
+    return ([1, 2, 3] as const).find((replicas) => replicas === desired);
   }
 }
 
-function toSettings(copies: 1 | 2 | 3) {
-  return { retention: { untilAcknowledged: true }, whenFull: 'refuse', copies, strict: copies > 1 } as const;
+function toSettings(replicas: 1 | 2 | 3) {
+  return {
+    retention: { untilAcknowledged: true },
+    whenFull: 'refuse',
+    copies: replicas,
+    strict: replicas > 1,
+  } as const;
 }

@@ -11,7 +11,7 @@ import type { RunChange } from '../machine/run-records.js';
 
 /** The worker for which runs are claimed. */
 export interface ClaimTaker {
-  readonly begin: (grant: Grant, isWanted: boolean) => JobAttempt;
+  readonly begin: (grant: Grant, isNeeded: boolean) => JobAttempt;
   /** The number of runs that the worker may hold from the stream, including those that it has already. */
   readonly getCapacity: () => number;
 }
@@ -19,7 +19,7 @@ export interface ClaimTaker {
 /** Maximum keys in one commit, to stay within etcd's limit. */
 const fencesPerCommit = 100;
 /** Maximum number of fences that an idle worker creates, whatever its concurrency. */
-const firstFences = 16;
+const idleFencesMax = 16;
 /**
  * Number of failed tries before a warning, which is about ten seconds. A failover takes fewer, and needs no attention.
  */
@@ -60,7 +60,7 @@ export class StreamClaims {
 
   /** Interrupts the open poll if its concurrency is out of date, or the worker has finished leaving. */
   refresh(): void {
-    if (this.#offered === undefined || (this.#offered === this.#places && !this.#isDone)) return;
+    if (this.#offered === undefined || (this.#offered === this.#capacity && !this.#isDone)) return;
     this.#offered = undefined;
     const { store, name: job, logger } = this.#job;
     store.stream
@@ -75,7 +75,7 @@ export class StreamClaims {
     return this.#ended;
   }
 
-  get #places(): number {
+  get #capacity(): number {
     return this.#isLeaving ? 0 : this.#taker.getCapacity();
   }
 
@@ -85,9 +85,9 @@ export class StreamClaims {
 
   async #run(): Promise<void> {
     const { paths, clock } = this.#job;
-    const isWanted = (): boolean => !this.#isDone;
-    while (this.session.isValid && isWanted()) {
-      await this.#persist(() => this.#poll(), isWanted);
+    const isNeeded = (): boolean => !this.#isDone;
+    while (this.session.isValid && isNeeded()) {
+      await this.#persist(() => this.#poll(), isNeeded);
       // Yield one turn, so that outcomes that were stored together with these claims free their fences before the next
       // poll.
       await nextTurn(clock);
@@ -111,7 +111,7 @@ export class StreamClaims {
     if (this.#isDone) return;
     const { takeoversMax, rateLimit, keepMs, lateMsMax } = settings;
     const schedule = this.#isLeaving ? undefined : settings.schedule?.source;
-    const [concurrency, fences, tokens] = [this.#places, [...this.#fences.keys()], [...this.#attempts.keys()]];
+    const [concurrency, fences, tokens] = [this.#capacity, [...this.#fences.keys()], [...this.#attempts.keys()]];
     const poll = {
       job,
       worker: this.#worker,
@@ -143,8 +143,8 @@ export class StreamClaims {
   async #addKeys(): Promise<void> {
     const { paths } = this.#job;
     const put = (path: string): RegistryWrite => ({ type: 'put', path, value: '', session: this.session.id });
-    const wanted = Math.min(this.#places, Math.max(firstFences, 2 * this.#attempts.size));
-    const length = Math.min(fencesPerCommit, wanted - this.#fences.size);
+    const desired = Math.min(this.#capacity, Math.max(idleFencesMax, 2 * this.#attempts.size));
+    const length = Math.min(fencesPerCommit, desired - this.#fences.size);
     if (this.#hasLease && length <= 0) return;
     // A commit whose response is lost may still be applied, so no fence number is used twice.
     const fences = Array.from({ length }, () => (this.#nextFence += 1));
@@ -154,7 +154,7 @@ export class StreamClaims {
     for (const fence of fences) this.#fences.set(fence, revision);
   }
 
-  #take(head: RunHead, isWanted: boolean): void {
+  #take(head: RunHead, isNeeded: boolean): void {
     const { paths, store, registry } = this.#job;
     const { version: token } = head;
     const fence = head.claim?.fence ?? 0;
@@ -182,7 +182,7 @@ export class StreamClaims {
       return isStored;
     };
     const grant = { head, token, session: this.session, condition, settle };
-    const attempt = this.#taker.begin(grant, isWanted && hasFence);
+    const attempt = this.#taker.begin(grant, isNeeded && hasFence);
     this.#attempts.set(token, attempt);
     this.#unsettled.add(attempt);
   }
@@ -193,7 +193,7 @@ export class StreamClaims {
     throw new ClusterError('unavailable', 'the session with the registry has ended');
   }
 
-  async #persist(work: () => Promise<unknown>, isWanted: () => boolean): Promise<void> {
+  async #persist(work: () => Promise<unknown>, isNeeded: () => boolean): Promise<void> {
     const { clock, logger, name: job } = this.#job;
     const onRetry = (error: unknown, tries: number): void => {
       if (tries === triesBeforeWarning) logger.warn('a job waits for its stream', { job, error });
@@ -201,7 +201,7 @@ export class StreamClaims {
     const pause = { backoffMs: 20, backoffMaxMs: 300 };
     await retryWhile(
       clock,
-      { budget: 'jobs', pause, isWanted: () => this.session.isValid && isWanted(), onRetry },
+      { budget: 'jobs', pause, isWanted: () => this.session.isValid && isNeeded(), onRetry },
       work,
     );
   }

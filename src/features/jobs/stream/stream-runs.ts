@@ -16,7 +16,7 @@ const unsentMax = 200_000;
 /** How long a call waits for a leader, which may have to read a long queue first. */
 const failoverMs = 30_000;
 /** Timeout of `count`. It is short, so that one job's failover does not delay the list of all jobs. */
-const countMs = 3000;
+const countTimeoutMs = 3000;
 /** Minimum time between two requests for a move. */
 const moveAgainMs = 5000;
 
@@ -83,23 +83,25 @@ export class StreamRuns {
   }
 
   read(key: string): Promise<RunHead | undefined> {
-    return this.#ask((client, options) => client.read({ job: this.#job, key }, options));
+    return this.#callWithRetries((client, options) => client.read({ job: this.#job, key }, options));
   }
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
-    return this.#ask((client, options) => client.list({ job: this.#job, query }, options));
+    return this.#callWithRetries((client, options) => client.list({ job: this.#job, query }, options));
   }
 
   count(): Promise<Record<JobListState, number>> {
-    const counts = this.#ask((client, options) => client.count({ job: this.#job }, options));
-    return within(this.#deps.clock, countMs, counts, `no answer of stream ${this.#stream}`);
+    const counts = this.#callWithRetries((client, options) => client.count({ job: this.#job }, options));
+    return within(this.#deps.clock, countTimeoutMs, counts, `no answer of stream ${this.#stream}`);
   }
 
   async wait(key: string, signal: AbortSignal): Promise<RunHead> {
     const untilMs = (): number => (signal.aborted ? 0 : Infinity);
     for (;;) {
       signal.throwIfAborted();
-      const head = await this.#ask((client, options) => client.wait({ job: this.#job, key }, options), { untilMs });
+      const head = await this.#callWithRetries((client, options) => client.wait({ job: this.#job, key }, options), {
+        untilMs,
+      });
       if (head !== undefined) return head;
     }
   }
@@ -115,7 +117,10 @@ export class StreamRuns {
     }
   }
 
-  #ask<T>(call: QueueCall<T>, own?: { untilMs?: () => number; onRetry?: (error: unknown) => void }): Promise<T> {
+  #callWithRetries<T>(
+    call: QueueCall<T>,
+    own?: { untilMs?: () => number; onRetry?: (error: unknown) => void },
+  ): Promise<T> {
     const { clock } = this.#deps;
     const pause = { backoffMs: 20, backoffMaxMs: 250 };
     const plan = { budget: 'jobs', pause, isIdempotent: true, untilMs: clock.now() + failoverMs, ...own };
@@ -135,15 +140,15 @@ export class StreamRuns {
     const request = { job: this.#job, id: this.#deps.calls.createId(), changes: batch.map(({ change }) => change) };
     // Remember an error with an unknown outcome: the last error describes only the last try, and an earlier one may
     // have been applied.
-    let doubt: unknown;
+    let uncertainError: unknown;
     const onRetry = (error: unknown): void => {
-      if (classifyFailure({ code: readField(error, 'code') }) === 'unknown') doubt = error;
+      if (classifyFailure({ code: readField(error, 'code') }) === 'unknown') uncertainError = error;
     };
     try {
-      const results = await this.#ask((client, options) => client.change(request, options), { onRetry });
+      const results = await this.#callWithRetries((client, options) => client.change(request, options), { onRetry });
       for (const [index, { resolve }] of batch.entries()) resolve(results[index]);
     } catch (error) {
-      for (const { reject } of batch) reject(doubt ?? error);
+      for (const { reject } of batch) reject(uncertainError ?? error);
       // Fail the queued changes too, because they would wait just as long and fail in the same way.
       for (const { reject } of this.#unsent.splice(0)) reject(error);
     }

@@ -3,8 +3,8 @@ import { JobSchedule } from '../job-schedule.js';
 import type { RunHead } from '../machine/job-queue.js';
 import { assignRuns, findAllowance } from '../machine/job-rules.js';
 import type { JournaledQueue } from '../machine/journaled-queue.js';
-import { Trials } from '../machine/trials.js';
-import type { Poll, PollAnswer } from './queue-contract.js';
+import { IsolationTracker } from '../machine/trials.js';
+import type { Poll, PollResponse } from './queue-contract.js';
 
 /**
  * Maximum age of a poll that gets new claims. An older one gets a response without them, because its worker may be
@@ -14,8 +14,8 @@ const freshMs = 250;
 /** Maximum time that a poll stays open. A worker also keeps its share of the runs for this long between two polls. */
 const pollMs = 1000;
 /** Maximum bytes of the runs in one response. */
-const answerSizeMax = 1_000_000;
-const nothing: PollAnswer = { claimed: [], ended: [] };
+const responseSizeMax = 1_000_000;
+const emptyResponse: PollResponse = { claimed: [], ended: [] };
 
 interface Worker {
   readonly poll: Poll;
@@ -23,7 +23,7 @@ interface Worker {
   /** When the poll arrived or, once it has a response, when that was sent. */
   atMs: number;
   /** Resolves the open poll. Undefined between two polls. */
-  respond: ((answer: PollAnswer) => void) | undefined;
+  respond: ((respond: PollResponse) => void) | undefined;
 }
 
 /** The workers that poll a leader for runs, each with its latest poll. */
@@ -31,7 +31,7 @@ export class WorkerPolls {
   readonly #machine: JournaledQueue;
   readonly #clock: Clock;
   readonly #workers = new Map<string, Worker>();
-  readonly #trials = new Trials();
+  readonly #isolations = new IsolationTracker();
 
   constructor(machine: JournaledQueue, clock: Clock) {
     this.#machine = machine;
@@ -47,17 +47,17 @@ export class WorkerPolls {
   }
 
   /** Registers a poll, and ends the worker's previous one. The response may contain changes that are not stored yet. */
-  add(poll: Poll): Promise<PollAnswer> {
+  add(poll: Poll): Promise<PollResponse> {
     const known = this.#workers.get(poll.worker);
-    known?.respond?.(nothing);
+    known?.respond?.(emptyResponse);
     const schedule = poll.schedule && (known?.schedule ?? new JobSchedule(...poll.schedule));
-    return new Promise((answer) => {
-      this.#workers.set(poll.worker, { poll, schedule, atMs: this.#clock.now(), respond: answer });
+    return new Promise((respond) => {
+      this.#workers.set(poll.worker, { poll, schedule, atMs: this.#clock.now(), respond });
     });
   }
 
   remove(worker: string): void {
-    this.#workers.get(worker)?.respond?.(nothing);
+    this.#workers.get(worker)?.respond?.(emptyResponse);
     this.#workers.delete(worker);
   }
 
@@ -75,14 +75,14 @@ export class WorkerPolls {
     const workers = [...this.#workers.values()].filter(({ poll }) => hasLease(poll.worker));
     const times = workers.map((worker) => this.#schedule(worker));
     const allow = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
-    const takers = workers.filter((worker) => allow(worker).count > 0);
+    const eligible = workers.filter((worker) => allow(worker).count > 0);
     const takeoversMax = Math.max(0, ...workers.map(({ poll }) => poll.takeoversMax));
-    const trying = this.#trials.findWorkers(machine.queue, takeoversMax, this.#clock.now());
+    const trying = this.#isolations.findWorkers(machine.queue, takeoversMax, this.#clock.now());
     const assigned = assignRuns(
       machine.queue,
-      takers.map(({ poll }) => [poll.worker, poll.concurrency]),
+      eligible.map(({ poll }) => [poll.worker, poll.concurrency]),
       (key) => `${key}${machine.queue.get(key)?.order}`,
-      { countMax: Math.max(0, ...takers.map((worker) => allow(worker).count)), takeoversMax, trying },
+      { countMax: Math.max(0, ...eligible.map((worker) => allow(worker).count)), takeoversMax, trying },
     );
     const claims = new Map<string | undefined, RunHead[]>();
     for (const run of machine.queue.claimed.values()) {
@@ -110,13 +110,13 @@ export class WorkerPolls {
     const ended = new Set(worker.poll.tokens);
     // Claims that the worker does not know, because a response was lost. It considers their fences unused, so they are
     // resent before any new claim.
-    const unheard = claims.filter(({ version }) => !ended.delete(version));
+    const undelivered = claims.filter(({ version }) => !ended.delete(version));
     const ageMs = this.#clock.now() - worker.atMs;
-    if (unheard.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
+    if (undelivered.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
     let size = 0;
-    const fitting = assigned.filter((run) => (size += run.size) <= answerSizeMax);
-    const mayClaim = unheard.length === 0 && ageMs <= freshMs;
-    const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : unheard;
+    const fitting = assigned.filter((run) => (size += run.size) <= responseSizeMax);
+    const mayClaim = undelivered.length === 0 && ageMs <= freshMs;
+    const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : undelivered;
     worker.respond?.({ claimed, ended: [...ended] });
     worker.respond = undefined;
     worker.atMs = this.#clock.now();

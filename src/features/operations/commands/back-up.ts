@@ -2,11 +2,11 @@ import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { writeBackup } from '../backup-folder.js';
-import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
+import { type NodeCondition, invokeOnNode, operationsContract } from '../operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { listNames } from '../../../host/concerns.js';
 
-const lookEveryMs = 250;
+const pollIntervalMs = 250;
 /** Time before the backup in which events may still have been in flight to a stream. */
 const inFlightMs = 1000;
 
@@ -14,24 +14,24 @@ const inFlightMs = 1000;
 type Conditions = ReadonlyMap<string, NodeCondition>;
 
 /** Implements `scalebus backup`. */
-export async function backUp(work: GuestCommandRuntime, folder: string): Promise<void> {
+export async function backUp(work: GuestCommandRuntime, directory: string): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const conditions = await waitForMembers(work);
   const nodes = findNodesWithData(work, conditions);
   if (nodes.length === 0) throw new ClusterError('not-found', 'no node has a data directory; start nodes with --data');
   const majority = await findMissingMajority(work, conditions);
-  const lacks = majority === undefined ? listUnserved(conditions) : [majority];
-  const facts = { lacks, recordedMs: lacks.length > 0 ? undefined : findRecordedMs(conditions) };
-  for (const [node, bytes] of await writeBackup(folder, { caller: guest, nodes, timeoutMs }, facts)) {
+  const missingData = majority === undefined ? listUnserved(conditions) : [majority];
+  const metadata = { lacks: missingData, recordedMs: missingData.length > 0 ? undefined : findRecordedMs(conditions) };
+  for (const [node, bytes] of await writeBackup(directory, { caller: guest, nodes, timeoutMs }, metadata)) {
     print({ node, bytes }, `copied ${node}: ${bytes} bytes`);
   }
   // The incomplete backup is not deleted, because a copy of what is left is most needed during an outage.
-  if (lacks.length > 0) {
+  if (missingData.length > 0) {
     const todo =
       majority === undefined
         ? 'start these nodes, or declare them lost with scalebus lose'
         : 'it cannot be restored, so start them';
-    const text = `${folder} is written, but lacks ${listNames(lacks)}: ${todo}, and make another backup`;
+    const text = `${directory} is written, but lacks ${listNames(missingData)}: ${todo}, and make another backup`;
     throw new ClusterError('unavailable', text);
   }
 }
@@ -59,9 +59,9 @@ async function findMissingMajority(
   const voting = (await guest.members()).filter(({ name }) => conditions.get(name)?.voters?.join() === voters.join());
   // The list may contain host names, which cannot be matched with the addresses of the members.
   const unseen = voters.filter((voter) => !voting.some(({ address }) => address === voter));
-  const lack = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
-  if (2 * missing >= voters.length) return lack;
-  terminal.note(`the backup lacks ${lack}; in a restore, a missing node starts with an empty data directory`);
+  const description = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
+  if (2 * missing >= voters.length) return description;
+  terminal.note(`the backup lacks ${description}; in a restore, a missing node starts with an empty data directory`);
   return undefined;
 }
 
@@ -98,41 +98,43 @@ async function waitForMembers(work: GuestCommandRuntime): Promise<Conditions> {
   for (;;) {
     for (const name of statuses.keys()) statuses.set(name, 'gone');
     for (const { name, status } of await guest.members()) statuses.set(name, status);
-    const answers = await askMembers(work, statuses, untilMs);
+    const result = await fetchConditions(work, statuses, untilMs);
     const isLate = terminal.clock.now() >= untilMs;
-    if (answers instanceof ClusterError) {
-      if (isLate) throw answers;
-    } else if (isLate || listUnserved(answers).length === 0) return answers;
-    await pause(lookEveryMs);
+    if (result instanceof ClusterError) {
+      if (isLate) throw result;
+    } else if (isLate || listUnserved(result).length === 0) return result;
+    await pause(pollIntervalMs);
   }
 }
 
-async function askMembers(
+async function fetchConditions(
   { guest, terminal }: GuestCommandRuntime,
   statuses: ReadonlyMap<string, string>,
   untilMs: number,
 ): Promise<Conditions | ClusterError> {
   const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
-    if (status === 'gone') return lackError(node, 'it has left the cluster or failed; the next backup leaves it out');
-    if (status !== 'alive') return lackError(node, `it is ${status}; see scalebus members`);
-    if (!able.has(node)) return lackError(node, 'it is still starting, has no link, or its release has no backup');
+    if (status === 'gone')
+      return missingNodeError(node, 'it has left the cluster or failed; the next backup leaves it out');
+    if (status !== 'alive') return missingNodeError(node, `it is ${status}; see scalebus members`);
+    if (!able.has(node))
+      return missingNodeError(node, 'it is still starting, has no link, or its release has no backup');
   }
   const conditions = new Map<string, NodeCondition>();
   for (const node of statuses.keys()) {
-    const timeoutMs = Math.max(lookEveryMs, Math.ceil(untilMs - terminal.clock.now()));
+    const timeoutMs = Math.max(pollIntervalMs, Math.ceil(untilMs - terminal.clock.now()));
     try {
-      conditions.set(node, await operate(guest, { node, timeoutMs, ...singleAttempt }, 'condition', undefined));
+      conditions.set(node, await invokeOnNode(guest, { node, timeoutMs, ...singleAttempt }, 'condition', undefined));
     } catch (error) {
       const { code, message } = ClusterError.from(error, 'internal');
       // The services of a node that is stopping, hanging or restarting stay listed for a while.
       if (!isTransient(error) && code !== 'not-found') throw error;
-      return lackError(node, `it does not answer: ${withoutCode(message)}`, error);
+      return missingNodeError(node, `it does not answer: ${withoutCode(message)}`, error);
     }
   }
   return conditions;
 }
 
-function lackError(node: string, why: string, cause?: unknown): ClusterError {
+function missingNodeError(node: string, why: string, cause?: unknown): ClusterError {
   return new ClusterError('unavailable', `the backup would lack ${node}: ${why}`, { cause });
 }

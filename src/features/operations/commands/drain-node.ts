@@ -2,15 +2,15 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
-import { askCondition } from '../legacy-condition.js';
+import { fetchCondition } from '../legacy-condition.js';
 import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
-import { operate, operationsContract } from '../operations-contract.js';
+import { invokeOnNode, operationsContract } from '../operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.js';
 
 const stopMaxMs = 120_000;
-const lookEveryMs = 3000;
-const askEveryMs = 100;
+const explainIntervalMs = 3000;
+const pollIntervalMs = 100;
 const checkEveryMs = 500;
 const settleMs = 5000;
 
@@ -27,7 +27,7 @@ export async function drainNode(work: GuestCommandRuntime, name: string, waitMs:
     if (clock.now() > untilMs) {
       throw new ClusterError('deadline-exceeded', `${name} has not stopped in time; see its log`);
     }
-    await sleep(clock, askEveryMs);
+    await sleep(clock, pollIntervalMs);
   }
   print({ drained: name }, `drained ${name}`);
   if (guest.host.name !== name) await warnIfUnsettled(work, name);
@@ -60,7 +60,7 @@ async function findUnsettled(guest: GuestNode, drained: string): Promise<readonl
   if (members.some(({ name }) => name === drained)) return [];
   const others = instances.filter(({ node }) => node !== drained);
   const conditions = await Promise.all(
-    others.map(async ({ node }) => [node, await askCondition(guest, node)] as const),
+    others.map(async ({ node }) => [node, await fetchCondition(guest, node)] as const),
   );
   const storing = conditions.filter(([, { storage }]) => storage !== 'none');
   // A single remaining node has no replicas, however well the handover went.
@@ -73,12 +73,12 @@ async function findUnsettled(guest: GuestNode, drained: string): Promise<readonl
  * services.
  */
 async function awaitService({ guest, pause, timeoutMs }: GuestCommandRuntime, name: string): Promise<void> {
-  for (let waitedMs = 0; ; waitedMs += askEveryMs) {
+  for (let waitedMs = 0; ; waitedMs += pollIntervalMs) {
     if ((await guest.instances(operationsContract.name)).some(({ node }) => node === name)) return;
     if (waitedMs >= timeoutMs) {
       throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
     }
-    await pause(askEveryMs);
+    await pause(pollIntervalMs);
   }
 }
 
@@ -89,7 +89,7 @@ async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: num
   const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name, leftMs));
   if (waitsHere) await awaitSafeStop(work, name, leftMs, () => describeWait(work.guest, name));
   const request = { waitMs: waitsHere ? 0 : waitMs };
-  await operate(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
+  await invokeOnNode(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
 }
 
 /** Settles like `drained`. Until then, it prints what the node is waiting for whenever that changes. */
@@ -99,14 +99,14 @@ async function explainWait(
   drained: Promise<void>,
 ): Promise<void> {
   const clock = new NodeClock();
-  let said = '';
-  while (!(await endsInTime(clock, lookEveryMs, drained))) {
+  let lastMessage = '';
+  while (!(await endsInTime(clock, explainIntervalMs, drained))) {
     const found = describeWait(guest, name).catch(
       (error: unknown) => `and the reason is not known: ${errorText(error)}`,
     );
     const text = await Promise.race([drained.then(() => ''), found]);
-    if (text !== '' && text !== said) terminal.note(`${name} waits, ${text}`);
-    said = text;
+    if (text !== '' && text !== lastMessage) terminal.note(`${name} waits, ${text}`);
+    lastMessage = text;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Drains nodes of release 0.2.0, whose own checks never pass in a cluster with partitioned streams. */
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, readField } from '../../../base/errors.js';
-import { askCondition } from '../legacy-condition.js';
+import { fetchCondition } from '../legacy-condition.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 
 const checkEveryMs = 500;
@@ -17,7 +17,7 @@ export async function misjudgesPartitions(
 ): Promise<boolean> {
   for (;;) {
     try {
-      return (await askCondition(guest, name, singleAttempt)).isCorrected;
+      return (await fetchCondition(guest, name, singleAttempt)).isCorrected;
     } catch (error) {
       if (readField(error, 'code') === 'unauthorized') return false;
       if (leftMs() <= 0) throw error;

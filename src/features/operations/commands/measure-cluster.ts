@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { sendMqttLoad } from '../mqtt-load.js';
-import { type LoadRequest, type LoadResult, operate, operationsContract } from '../operations-contract.js';
+import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from '../operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 
@@ -23,7 +23,7 @@ export async function measureCluster(
     for (const kind of ['events', 'calls'] as const) {
       for (const load of loads) {
         const request = { kind, from: name, to: other, ...load };
-        show(work, { ...request, ...(await operate(guest, sender, 'sendLoad', request)) });
+        show(work, { ...request, ...(await invokeOnNode(guest, sender, 'sendLoad', request)) });
       }
     }
   }

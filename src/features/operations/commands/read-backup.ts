@@ -3,7 +3,7 @@ import { createReadStream, existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative, sep } from 'node:path';
 import { ClusterError, readField } from '../../../base/errors.js';
-import { type BackupFacts, factsFile, sumsFile, writeHashed } from '../backup-folder.js';
+import { type BackupMetadata, metadataFile, sumsFile, writeHashed } from '../backup-folder.js';
 import { isDataPath } from '../copy-cluster.js';
 
 /** A file of a node's data directory in a backup. */
@@ -13,13 +13,13 @@ export interface SavedFile {
 }
 
 /** A backup whose list of files is complete. */
-export interface Backup extends BackupFacts {
+export interface Backup extends BackupMetadata {
   /** The names of the nodes, sorted. */
   readonly nodes: readonly string[];
   /**
-   * Verifies the checksum of each file, and copies those for which `findPlace` returns a path. Rejects with `damaged`.
+   * Verifies the checksum of each file, and copies those for which `findDestination` returns a path. Rejects with `damaged`.
    */
-  copy(findPlace: (file: SavedFile) => string | undefined): Promise<void>;
+  copy(findDestination: (file: SavedFile) => string | undefined): Promise<void>;
 }
 
 /** Opens a backup of any release read-only. Rejects with `invalid-options`, `damaged` or `incompatible`. */
@@ -28,21 +28,23 @@ export async function readBackup(root: string, signal: AbortSignal): Promise<Bac
   async function* read(name: string): AsyncGenerator<Uint8Array> {
     yield* createReadStream(join(root, name), { signal });
   }
-  const check = async (name: string, place?: string): Promise<void> => {
-    const sum = place === undefined ? await hash(read(name)) : (await writeHashed(place, read(name))).sum;
-    if (sum !== sums.get(name)) throw damage(`${name} has a wrong checksum`);
+  const check = async (name: string, destination?: string): Promise<void> => {
+    const sum = destination === undefined ? await hash(read(name)) : (await writeHashed(destination, read(name))).sum;
+    if (sum !== sums.get(name)) throw corruptionError(`${name} has a wrong checksum`);
   };
   const files = [...sums.keys()].flatMap((name) => {
     const [node = '', ...rest] = name.split('/');
     return rest.length === 0 ? [] : { name, node, path: rest.join('/') };
   });
-  if (files.length === 0) throw damage('it has no data directory');
-  if (sums.has(factsFile)) await check(factsFile);
+  if (files.length === 0) throw corruptionError('it has no data directory');
+  if (sums.has(metadataFile)) await check(metadataFile);
   return {
-    ...toFacts(sums.has(factsFile) ? JSON.parse(await readFile(join(root, factsFile), 'utf8')) : { format: 1 }),
+    ...toMetadata(
+      sums.has(metadataFile) ? JSON.parse(await readFile(join(root, metadataFile), 'utf8')) : { format: 1 },
+    ),
     nodes: [...new Set(files.map(({ node }) => node))].toSorted(),
-    copy: async (findPlace) => {
-      for (const file of files) await check(file.name, findPlace(file));
+    copy: async (findDestination) => {
+      for (const file of files) await check(file.name, findDestination(file));
     },
   };
 }
@@ -62,28 +64,28 @@ async function readSums(root: string): Promise<ReadonlyMap<string, string>> {
     entries.map(({ parentPath, name }) => relative(root, join(parentPath, name)).replaceAll(sep, '/')),
   );
   const missing = [...sums.keys()].find((name) => !names.has(name));
-  if (missing !== undefined) throw damage(`${JSON.stringify(missing)} is missing`);
+  if (missing !== undefined) throw corruptionError(`${JSON.stringify(missing)} is missing`);
   // An unlisted segment means that the list is truncated, or that a node has been run on the backup itself.
   const unlisted = [...names].find((name) => name.endsWith('.segment') && isDataPath(name) && !sums.has(name));
-  if (unlisted !== undefined) throw damage(`${unlisted} has no checksum`);
+  if (unlisted !== undefined) throw corruptionError(`${unlisted} has no checksum`);
   return sums;
 }
 
-function toFacts(stored: unknown): BackupFacts {
-  const [format, recordedMs, lacks] = ['format', 'recordedMs', 'lacks'].map((field) => readField(stored, field));
+function toMetadata(stored: unknown): BackupMetadata {
+  const [format, recordedMs, missingData] = ['format', 'recordedMs', 'lacks'].map((field) => readField(stored, field));
   if (format !== 1) throw new ClusterError('incompatible', 'a newer release has written this backup: update scalebus');
   return {
     recordedMs: typeof recordedMs === 'number' ? recordedMs : undefined,
-    lacks: Array.isArray(lacks) ? lacks.map(String) : [],
+    lacks: Array.isArray(missingData) ? missingData.map(String) : [],
   };
 }
 
-async function hash(pieces: AsyncIterable<Uint8Array>): Promise<string> {
+async function hash(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   const sum = createHash('sha256');
-  for await (const piece of pieces) sum.update(piece);
+  for await (const chunk of chunks) sum.update(chunk);
   return sum.digest('hex');
 }
 
-function damage(what: string): ClusterError {
+function corruptionError(what: string): ClusterError {
   return new ClusterError('damaged', `the backup is damaged: ${what}`);
 }

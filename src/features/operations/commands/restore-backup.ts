@@ -16,7 +16,7 @@ import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.js';
 import type { DataDirectory } from '../../../io/storage/data-folder.js';
 import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.js';
 import { type NamedVoter, readSavedRegistry, restoreRegistry } from '../../../state/registry/api/restore-registry.js';
-import { writeNewFolder } from '../backup-folder.js';
+import { writeNewDirectory } from '../backup-folder.js';
 import { type Backup, readBackup } from './read-backup.js';
 
 /** The arguments and flags of `scalebus restore`. */
@@ -34,7 +34,7 @@ interface Prepared {
   readonly brokerSlots: number | undefined;
 }
 
-type Folders = ReadonlyMap<string, DataDirectory>;
+type DataDirectories = ReadonlyMap<string, DataDirectory>;
 
 /**
  * The address of a `--single` restore. It is not the default port, so that the copy can run next to an original node,
@@ -56,7 +56,7 @@ export async function restoreBackup(work: CommandRuntime, request: RestoreReques
   }
   const backup = await readBackup(request.backup, work.terminal.signal);
   if (folder === undefined) return checkBackup(work, backup);
-  if (backup.lacks.length > 0) work.terminal.note(describeLack(backup));
+  if (backup.lacks.length > 0) work.terminal.note(describeMissingData(backup));
   return single ? restoreSingle(work, backup, folder) : restoreCluster(work, backup, folder, toVoters(voter, backup));
 }
 
@@ -65,8 +65,8 @@ async function checkBackup({ print }: CommandRuntime, backup: Backup): Promise<v
   const scratch = await mkdtemp(join(tmpdir(), 'scalebus-restore-'));
   try {
     await backup.copy(({ node, path }) => (checkedFiles.test(path) ? join(scratch, node, path) : undefined));
-    const { voters = [] } = (await withFolders(nodes, (node) => join(scratch, node), readSavedRegistry)) ?? {};
-    if (backup.lacks.length > 0) throw new ClusterError('damaged', describeLack(backup));
+    const { voters = [] } = (await withDirectories(nodes, (node) => join(scratch, node), readSavedRegistry)) ?? {};
+    if (backup.lacks.length > 0) throw new ClusterError('damaged', describeMissingData(backup));
     print({ nodes, voters }, [`the backup of ${nodes.join(', ')} can be restored`, ...votersToLines(voters, nodes)]);
   } finally {
     await rm(scratch, { recursive: true, force: true, maxRetries: 3 });
@@ -76,17 +76,17 @@ async function checkBackup({ print }: CommandRuntime, backup: Backup): Promise<v
 async function restoreCluster(
   work: CommandRuntime,
   backup: Backup,
-  folder: string,
-  wanted: readonly NamedVoter[],
+  directory: string,
+  newVoters: readonly NamedVoter[],
 ): Promise<void> {
   const { nodes } = backup;
-  const { label, voters } = await writeNewFolder(folder, async (draft) => {
-    const prepared = await prepare(backup, (node) => join(draft, node), wanted);
-    if (prepared.voters.length > 0 || wanted.length === 0) return prepared;
+  const { label, voters } = await writeNewDirectory(directory, async (draft) => {
+    const prepared = await prepare(backup, (node) => join(draft, node), newVoters);
+    if (prepared.voters.length > 0 || newVoters.length === 0) return prepared;
     throw new ClusterError('invalid-options', '--voter: the backup has no embedded registry');
   });
   work.print({ label, nodes, voters }, [
-    ...nodes.map((node) => `the data directory of ${node} is ${join(folder, node)}`),
+    ...nodes.map((node) => `the data directory of ${node} is ${join(directory, node)}`),
     ...votersToLines(voters, nodes),
     'add this line to the config file of each node:',
     `label: ${label}`,
@@ -97,11 +97,11 @@ async function restoreCluster(
  * Restores a backup as an isolated cluster on this machine. Strict data needs two replicas, and no single directory of
  * a larger cluster has all data. So each directory gets its own process, and none is converted.
  */
-async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup, folder: string): Promise<void> {
+async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup, directory: string): Promise<void> {
   const { nodes } = backup;
-  const label = await writeNewFolder(folder, async (draft) => {
-    const placeOf = (node: string): string => join(draft, 'data', String(nodes.indexOf(node) + 1));
-    const prepared = await prepare(backup, placeOf, [{ node: nodes[0], address: singleAddress }]);
+  const label = await writeNewDirectory(directory, async (draft) => {
+    const pathOf = (node: string): string => join(draft, 'data', String(nodes.indexOf(node) + 1));
+    const prepared = await prepare(backup, pathOf, [{ node: nodes[0], address: singleAddress }]);
     if (prepared.voters.length === 0) {
       terminal.note(
         'the backup has no embedded registry, so the copy starts with an empty one: apply your files to it',
@@ -130,7 +130,7 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
     await writeFile(join(draft, 'node.yaml'), `${lines.join('\n')}\n`, { flush: true });
     return prepared.label;
   });
-  const config = join(folder, 'node.yaml');
+  const config = join(directory, 'node.yaml');
   print({ label, nodes, config, address: singleAddress }, [
     `start the copy, with your SCALEBUS_KEY and the data key of the backup: scalebus node --config ${config}`,
     `give other commands --node ${singleAddress}, and the same SCALEBUS_KEY as the copy`,
@@ -139,49 +139,49 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
 }
 
 /**
- * Copies the data directories, and turns them into a separate cluster. If `wanted` is empty, the voters keep their
+ * Copies the data directories, and turns them into a separate cluster. If `newVoters` is empty, the voters keep their
  * addresses.
  */
 async function prepare(
   backup: Backup,
-  placeOf: (node: string) => string,
-  wanted: readonly NamedVoter[],
+  pathOf: (node: string) => string,
+  newVoters: readonly NamedVoter[],
 ): Promise<Prepared> {
-  await backup.copy(({ node, path }) => join(placeOf(node), path));
+  await backup.copy(({ node, path }) => join(pathOf(node), path));
   const label = restoredLabelPrefix + createId();
-  return withFolders(backup.nodes, placeOf, async (folders) => {
-    const saved = await readSavedRegistry(folders);
-    const registry = saved && wanted.length > 0 ? { ...saved, voters: wanted } : saved;
-    if (registry !== undefined) await restoreRegistry(folders, registry, createId);
-    for (const { state } of folders.values()) {
+  return withDirectories(backup.nodes, pathOf, async (directories) => {
+    const saved = await readSavedRegistry(directories);
+    const registry = saved && newVoters.length > 0 ? { ...saved, voters: newVoters } : saved;
+    if (registry !== undefined) await restoreRegistry(directories, registry, createId);
+    for (const { state } of directories.values()) {
       writeRestoreNote(state, label, backup.recordedMs);
       await state.stored();
     }
     // Only the nodes of a cluster with the option `copies` have this table.
-    const hasSinks = [...folders.values()].some(({ state }) => state.table('takers').size > 0);
-    const [brokerSlots] = [...folders.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
+    const hasSinks = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
+    const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
     return { label, voters: registry?.voters ?? [], hasSinks, brokerSlots };
   });
 }
 
-async function withFolders<Result>(
+async function withDirectories<Result>(
   nodes: readonly string[],
-  placeOf: (node: string) => string,
-  use: (folders: Folders) => Promise<Result>,
+  pathOf: (node: string) => string,
+  use: (directories: DataDirectories) => Promise<Result>,
 ): Promise<Result> {
   const parts = { clock: holdProcess(new NodeClock()), logger: silentLogger, metrics: noMetrics };
-  const folders = new Map<string, DataDirectory>();
+  const directories = new Map<string, DataDirectory>();
   try {
     for (const nodeName of nodes) {
-      const folder = await openDataDirectoryAt(placeOf(nodeName), { ...parts, nodeName });
-      folders.set(nodeName, folder);
-      if (folder.loss !== undefined) {
-        throw new ClusterError('damaged', `the state of ${nodeName} is damaged: ${folder.loss}`);
+      const directory = await openDataDirectoryAt(pathOf(nodeName), { ...parts, nodeName });
+      directories.set(nodeName, directory);
+      if (directory.loss !== undefined) {
+        throw new ClusterError('damaged', `the state of ${nodeName} is damaged: ${directory.loss}`);
       }
     }
-    return await use(folders);
+    return await use(directories);
   } finally {
-    await Promise.all(Array.from(folders.values(), (folder) => folder.close()));
+    await Promise.all(Array.from(directories.values(), (directory) => directory.close()));
   }
 }
 
@@ -210,7 +210,7 @@ function votersToLines(voters: readonly NamedVoter[], nodes: readonly string[]):
   );
 }
 
-function describeLack({ lacks }: Backup): string {
+function describeMissingData({ lacks }: Backup): string {
   return `the backup lacks ${listNames(lacks)}, because nodes were down`;
 }
 

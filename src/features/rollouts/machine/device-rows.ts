@@ -77,13 +77,13 @@ export function storedBytesOf(text: string): number {
  * must fit into the registry.
  */
 export function toReason(text: string): string {
-  const kept: string[] = [];
-  let left = reasonBytesMax;
-  for (const mark of text.slice(0, reasonBytesMax).replaceAll(/\p{Cc}/gu, ' ')) {
-    if ((left -= storedBytesOf(mark)) < 0) break;
-    kept.push(mark);
+  const characters: string[] = [];
+  let bytesLeft = reasonBytesMax;
+  for (const character of text.slice(0, reasonBytesMax).replaceAll(/\p{Cc}/gu, ' ')) {
+    if ((bytesLeft -= storedBytesOf(character)) < 0) break;
+    characters.push(character);
   }
-  return kept.join('');
+  return characters.join('');
 }
 
 /** True if the device has an order that has not ended yet. */
@@ -185,9 +185,13 @@ export class DeviceRows {
     Object.assign(row, changes);
     this.#count(row, 1);
     if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
-    keepIn(this.open, row, isOpen(row));
-    keepIn(this.scheduled, row, !isOpen(row) && row.dueMs > 0);
-    keepIn(this.ready, row, row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.work === undefined);
+    setMembership(this.open, row, isOpen(row));
+    setMembership(this.scheduled, row, !isOpen(row) && row.dueMs > 0);
+    setMembership(
+      this.ready,
+      row,
+      row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.work === undefined,
+    );
   }
 
   /**
@@ -195,7 +199,7 @@ export class DeviceRows {
    * gap between stored pages.
    */
   takeChangedPages(): readonly number[] {
-    const pages = [...this.#changedPages].toSorted((left, right) => left - right);
+    const pages = [...this.#changedPages].toSorted((bytesLeft, right) => bytesLeft - right);
     this.#changedPages.clear();
     return pages;
   }
@@ -221,7 +225,7 @@ export class DeviceRows {
   }
 }
 
-function keepIn(rows: Set<DeviceRow>, row: DeviceRow, isIn: boolean): void {
+function setMembership(rows: Set<DeviceRow>, row: DeviceRow, isIn: boolean): void {
   if (isIn) rows.add(row);
   else rows.delete(row);
 }

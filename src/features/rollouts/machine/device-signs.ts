@@ -9,19 +9,19 @@ export interface Progress {
 }
 
 /** The firmware version and update progress that were parsed from one device message. */
-export interface Sign {
+export interface FirmwareStatus {
   /** The version that the device is running. */
   readonly version?: string | undefined;
   readonly progress?: Progress | undefined;
 }
 
 /** Progress with the wall-clock time at which a node recorded it. */
-export interface NotedProgress extends Progress {
+export interface RecordedProgress extends Progress {
   readonly atMs: number;
 }
 
 /** The result of checking a device: its state as far as the cluster knows it. */
-export interface DeviceFacts {
+export interface DeviceSnapshot {
   readonly isOnline: boolean;
   readonly hasVersion: boolean;
   /** The reason why the device no longer belongs to the rollout. */
@@ -29,7 +29,7 @@ export interface DeviceFacts {
   /** Name of a newer rollout whose filter selects the device. */
   readonly newer?: string | undefined;
   /** The recorded progress, oldest first. */
-  readonly progress: readonly NotedProgress[];
+  readonly progress: readonly RecordedProgress[];
   /** True if a node did not respond, so that `progress` may be incomplete. */
   readonly isPartial?: boolean | undefined;
 }
@@ -40,7 +40,7 @@ export type SendOutcome =
   | { readonly kind: 'refused'; readonly reason: string };
 
 /** Device behaviour that is specific to one protocol. */
-export interface DeviceHabits {
+export interface DeviceQuirks {
   /** The devices request each chunk, and may silently abandon a download when a request is lost. */
   readonly dropsDownload?: boolean;
   /** After a failure without a reason, the devices may request their order again and restart the update. */

@@ -1,11 +1,11 @@
 import { ClusterError } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
-import type { DeviceFacts, DeviceHabits, Progress, SendOutcome } from './device-signs.js';
+import type { DeviceSnapshot, DeviceQuirks, Progress, SendOutcome } from './device-signs.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
 
 /** The machine's view of the clock, the other rollouts and the device protocol. */
-export interface RolloutWorld extends DeviceHabits {
+export interface RolloutEnvironment extends DeviceQuirks {
   readonly nowMs: () => number;
   /** Returns the UTC offset of the rollout's time zone at the given time. */
   readonly offsetMs: (timeMs: number) => number;
@@ -23,32 +23,32 @@ const sendsMax = 3;
 /** Time within which a device that retries by itself must report new progress. After that, its failure is final. */
 const ownRetryMs = 10_000;
 const noReason = 'the device gave no reason';
-const looksAtOnce = 64;
+const concurrentChecksMax = 64;
 /** Maximum number of devices that become ready in one step. It bounds the work when a whole fleet connects together. */
 const wokenMax = 10_000;
-const lookPauses = { backoffMs: 2000, backoffMaxMs: quietMs };
-const tryPauses = { backoffMs: 1000, backoffMaxMs: 300_000 };
+const checkBackoff = { backoffMs: 2000, backoffMaxMs: quietMs };
+const attemptBackoff = { backoffMs: 1000, backoffMaxMs: 300_000 };
 /**
  * The failure rate of a large wave is computed over at least this many orders, so that its first failure does not halt
  * it.
  */
-const judgedOrdersMin = 100;
+const failureSampleMin = 100;
 /** Delay between a connect and the check of the device, which reports its version shortly after it connects. */
 const afterConnectMs = 1000;
 /**
  * A failed device that reconnects is rechecked this many times, for about 15 seconds, because it may have the target
  * version after all.
  */
-const lateLooksMax = 4;
+const lateChecksMax = 4;
 /**
  * A running rollout halts if it has had no leader for this long. Only its age distinguishes a restored backup from a
  * cluster that was down.
  */
-const unledMaxMs = 600_000;
+const leaderlessMaxMs = 600_000;
 
 /**
  * The state machine of one rollout. It decides which devices get an order, when a wave ends, and when the rollout
- * halts. `LedRollout` drives it.
+ * halts. `RolloutDriver` drives it.
  *
  * A rollout is `running`, `paused` by a user, `halted` by too many failures or a long time without a leader, `done`,
  * `cancelled` or `retired`. Only a running rollout issues orders.
@@ -68,18 +68,18 @@ export class RolloutMachine {
   readonly rows = new DeviceRows();
   /** The reason why the firmware file cannot be used, or `undefined` if it can. The driver sets it. */
   fileError: string | undefined = uncheckedFile;
-  readonly #world: RolloutWorld;
+  readonly #environment: RolloutEnvironment;
   /** New orders that `takeOrders` has not returned yet. */
   readonly #orders: DeviceRow[] = [];
   #head: RolloutHead;
   /** True once this leader has listed the devices with the current filter. Until then, no order is issued. */
   #isListed = false;
   /** Time of the last scan of `rows.scheduled`. */
-  #restingSeenMs = 0;
+  #lastScanMs = 0;
 
-  constructor(head: RolloutHead, world: RolloutWorld) {
+  constructor(head: RolloutHead, environment: RolloutEnvironment) {
     this.#head = head;
-    this.#world = world;
+    this.#environment = environment;
   }
 
   /** The current head. It is immutable: each change creates a new object. */
@@ -96,12 +96,12 @@ export class RolloutMachine {
   /** The reason why no order can be sent now, if any. The limits of the wave and of `atOnce` are checked separately. */
   get blockedReason(): string | undefined {
     const { state, haltReason, settings, waveStartMs } = this.#head;
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.#environment.nowMs();
     if (state !== 'running') return haltReason ?? state;
     if (this.fileError !== undefined) return this.fileError;
     if (!this.#isListed) return 'it lists the devices';
     if (nowMs < waveStartMs) return 'it waits between two waves';
-    const isTime = settings.hours === undefined || isInHours(settings, nowMs + this.#world.offsetMs(nowMs));
+    const isTime = settings.hours === undefined || isInHours(settings, nowMs + this.#environment.offsetMs(nowMs));
     return isTime ? undefined : 'it waits for its hours';
   }
 
@@ -113,7 +113,7 @@ export class RolloutMachine {
   restore(stored: StoredRow): DeviceRow {
     const row = this.rows.restore(stored);
     if (!isOpen(row)) return row;
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.#environment.nowMs();
     const endMs = (row.has === 'yes' ? row.orderedMs + row.delayMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
     row.isInterrupted = true;
     this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
@@ -125,7 +125,7 @@ export class RolloutMachine {
    * cancelled it or installed a later version.
    */
   onLeaderless(durationMs: number): void {
-    if (this.#head.state !== 'running' || Math.abs(durationMs) < unledMaxMs) return;
+    if (this.#head.state !== 'running' || Math.abs(durationMs) < leaderlessMaxMs) return;
     const minutes = Math.floor(Math.abs(durationMs) / 60_000);
     const haltReason = `no node has led it for ${minutes} minutes, so it may come from a backup: check that it is still wanted`;
     this.#set({ state: 'halted', haltReason });
@@ -136,36 +136,36 @@ export class RolloutMachine {
    * its full timeout afterwards.
    */
   onSuspended(): void {
-    const deadlineMs = this.#world.nowMs() + quietMs + this.#head.settings.timeoutMs;
+    const deadlineMs = this.#environment.nowMs() + quietMs + this.#head.settings.timeoutMs;
     for (const row of this.rows.open) this.rows.change(row, { deadlineMs });
   }
 
   /** Halts the rollout or advances its wave if necessary, and returns the devices that the driver must check. */
   step(): readonly DeviceRow[] {
     const { rows } = this;
-    const nowMs = this.#world.nowMs();
-    const looks: DeviceRow[] = [];
-    const lookAt = (row: DeviceRow): void => void looks.push(this.#beginLook(row));
-    this.#judge();
-    for (const row of rows.open) if (this.#isDue(row, nowMs)) lookAt(row);
+    const nowMs = this.#environment.nowMs();
+    const checks: DeviceRow[] = [];
+    const check = (row: DeviceRow): void => void checks.push(this.#beginCheck(row));
+    this.#evaluateWave();
+    for (const row of rows.open) if (this.#isDue(row, nowMs)) check(row);
     if (this.blockedReason === undefined) {
       let capacity = this.#countCapacity() - rows.candidates;
       for (const row of rows.ready) {
-        if ((capacity -= 1) < 0 || rows.checksInFlight >= looksAtOnce) break;
-        lookAt(row);
+        if ((capacity -= 1) < 0 || rows.checksInFlight >= concurrentChecksMax) break;
+        check(row);
       }
     }
     // There can be very many rows in `scheduled`, so scan them only once per second.
-    if (Math.abs(nowMs - this.#restingSeenMs) < 1000) return looks;
-    this.#restingSeenMs = nowMs;
+    if (Math.abs(nowMs - this.#lastScanMs) < 1000) return checks;
+    this.#lastScanMs = nowMs;
     let left = wokenMax;
     for (const row of rows.scheduled) {
       if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) {
         rows.change(row, { dueMs: 0 });
         if ((left -= 1) === 0) break;
-      } else if (this.#isDue(row, nowMs)) lookAt(row);
+      } else if (this.#isDue(row, nowMs)) check(row);
     }
-    return looks;
+    return checks;
   }
 
   takeOrders(): readonly DeviceRow[] {
@@ -185,19 +185,19 @@ export class RolloutMachine {
     if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
     if (row.state !== 'waiting' || this.#yieldsToNewer(row, newer)) return;
     // The directory may only have lost the record when a node failed, so a check decides.
-    if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#world.nowMs() });
+    if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#environment.nowMs() });
     else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
   }
 
   /** Called after a listing. `isWhole` is false if devices were omitted. */
   onListEnd(isWhole: boolean): void {
     this.#isListed = true;
-    this.#judge();
+    this.#evaluateWave();
     if (isWhole && this.hasNoWorkLeft) this.#set({ state: 'done' });
   }
 
   onPresence(row: DeviceRow, isOnline: boolean): void {
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.#environment.nowMs();
     this.rows.change(row, { isOnline });
     if (!isOnline) return;
     this.rows.change(row, { hasReturned: true, isInterrupted: true, pauses: 0, quietSinceMs: nowMs });
@@ -212,26 +212,26 @@ export class RolloutMachine {
   onProgress(row: DeviceRow, { state, percent, error, orderId, version }: Progress): void {
     const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
     if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
-    if (state === 'failed' && error === undefined && this.#world.retriesItself === true) {
-      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#world.nowMs() + ownRetryMs });
+    if (state === 'failed' && error === undefined && this.#environment.retriesItself === true) {
+      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#environment.nowMs() + ownRetryMs });
     } else if (state === 'failed') this.#end(row, 'failed', error ?? noReason);
     else if (state === 'installing' || row.state !== 'installing') {
       this.rows.change(row, { state, has: 'yes', percent });
     }
   }
 
-  /** Completes a check. `facts` is undefined if the check failed. */
-  onChecked(row: DeviceRow, facts: DeviceFacts | undefined): void {
+  /** Completes a check. `snapshot` is undefined if the check failed. */
+  onChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
     this.rows.change(row, { work: undefined });
-    if (facts?.hasVersion === true) this.onVersion(row);
-    if (isOpen(row)) this.#onOpenLook(row, facts);
-    else if (row.state === 'waiting') this.#onWaitingLook(row, facts);
-    else if (row.state === 'failed' && row.pauses < lateLooksMax) this.#rest(row);
+    if (snapshot?.hasVersion === true) this.onVersion(row);
+    if (isOpen(row)) this.#onOpenChecked(row, snapshot);
+    else if (row.state === 'waiting') this.#onWaitingChecked(row, snapshot);
+    else if (row.state === 'failed' && row.pauses < lateChecksMax) this.#backOff(row);
     row.isAsking = false;
   }
 
   onSent(row: DeviceRow, outcome: SendOutcome): void {
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.#environment.nowMs();
     this.rows.change(row, { work: undefined, quietSinceMs: nowMs, isAsking: false });
     if (outcome.kind === 'taken') row.isInterrupted = false;
     if (row.state !== 'ordered' || row.has === 'yes') return;
@@ -239,7 +239,7 @@ export class RolloutMachine {
     if (row.has === 'no' && outcome.kind === 'refused') this.#end(row, 'failed', outcome.reason);
     else if (row.has === 'no' && outcome.kind === 'unsent') {
       this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
-      this.#rest(row);
+      this.#backOff(row);
     } else {
       // A device may refuse a resent order because it is working on the first one.
       const has = outcome.kind === 'taken' || outcome.kind === 'refused' ? 'yes' : 'maybe';
@@ -254,18 +254,18 @@ export class RolloutMachine {
   onPull(row: DeviceRow): boolean {
     row.isInterrupted = false;
     if (row.state === 'ordered' && row.has !== 'yes') {
-      const nowMs = this.#world.nowMs();
+      const nowMs = this.#environment.nowMs();
       this.rows.change(row, { has: 'maybe', quietSinceMs: nowMs });
       if (row.sends < sendsMax && this.blockedReason === undefined) {
         row.sends += 1;
-        this.#startTime(row, nowMs);
+        this.#restartTimeout(row, nowMs);
       }
     }
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
     if (this.#countCapacity() <= this.rows.candidates) return false;
     this.rows.change(row, { isOnline: true, isAsking: true });
-    this.#beginLook(row);
+    this.#beginCheck(row);
     return true;
   }
 
@@ -275,7 +275,7 @@ export class RolloutMachine {
    */
   mayReplyToPull(row: DeviceRow): boolean {
     const isWorking =
-      row.has === 'yes' && this.#world.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
+      row.has === 'yes' && this.#environment.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
     return isOpen(row) && (isWorking || this.blockedReason === undefined);
   }
 
@@ -344,10 +344,10 @@ export class RolloutMachine {
   }
 
   #isDue(row: DeviceRow, nowMs: number): boolean {
-    return row.work === undefined && row.dueMs <= nowMs && this.rows.checksInFlight < looksAtOnce;
+    return row.work === undefined && row.dueMs <= nowMs && this.rows.checksInFlight < concurrentChecksMax;
   }
 
-  #beginLook(row: DeviceRow): DeviceRow {
+  #beginCheck(row: DeviceRow): DeviceRow {
     this.rows.change(row, { work: 'look', dueMs: 0, hasReturned: false });
     return row;
   }
@@ -356,80 +356,85 @@ export class RolloutMachine {
    * Returns the orders left in the current wave. A wave is a number of orders, not a list of devices, so an offline
    * device never holds it up.
    */
-  #countWaveRest(): number {
+  #countWaveRemainder(): number {
     const { all, counts, ordered } = this.rows;
     return Math.max(0, countWave(this.#head, all.length - counts.skipped) - ordered);
   }
 
   #countCapacity(): number {
-    const free = this.#head.settings.atOnce - this.rows.open.size - this.#world.countEarlier();
-    return Math.min(free, this.#countWaveRest());
+    const free = this.#head.settings.atOnce - this.rows.open.size - this.#environment.countEarlier();
+    return Math.min(free, this.#countWaveRemainder());
   }
 
   /**
    * Halts the rollout if too many devices of the round have failed, or starts the next wave if the current one is
    * complete.
    */
-  #judge(): void {
+  #evaluateWave(): void {
     const { state, settings, wave, round } = this.#head;
     if (state !== 'running') return;
     const { ordered, failed } = this.rows.countRound(round);
-    const rest = Math.min(this.#countWaveRest(), this.rows.waiting);
-    if (failed * 100 > settings.failedPercentMax * Math.max(ordered, Math.min(ordered + rest, judgedOrdersMin))) {
+    const rest = Math.min(this.#countWaveRemainder(), this.rows.waiting);
+    if (failed * 100 > settings.failedPercentMax * Math.max(ordered, Math.min(ordered + rest, failureSampleMin))) {
       const haltReason = `${failed} of ${ordered} devices have failed in wave ${wave + 1}, which is more than ${settings.failedPercentMax}%`;
       this.#set({ state: 'halted', haltReason });
-    } else if (this.#isListed && this.rows.open.size === 0 && this.rows.waiting > 0 && this.#countWaveRest() === 0) {
-      const waveStartMs = this.#world.nowMs() + settings.wavePauseMs;
+    } else if (
+      this.#isListed &&
+      this.rows.open.size === 0 &&
+      this.rows.waiting > 0 &&
+      this.#countWaveRemainder() === 0
+    ) {
+      const waveStartMs = this.#environment.nowMs() + settings.wavePauseMs;
       this.#set({ wave: wave + 1, round: round + 1, waveStartMs });
     }
   }
 
-  #onWaitingLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
-    if (facts === undefined) return this.#rest(row);
-    if (facts.leftBecause !== undefined) return this.#end(row, 'skipped', facts.leftBecause);
-    if (this.#yieldsToNewer(row, facts.newer)) return;
+  #onWaitingChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
+    if (snapshot === undefined) return this.#backOff(row);
+    if (snapshot.leftBecause !== undefined) return this.#end(row, 'skipped', snapshot.leftBecause);
+    if (this.#yieldsToNewer(row, snapshot.newer)) return;
     // If the device connected during the check, it stays online and is checked again soon.
-    if (!facts.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
+    if (!snapshot.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
     this.rows.change(row, { isOnline: true });
-    if (this.#world.isBusy(row.device)) return this.#rest(row);
-    this.#judge();
+    if (this.#environment.isBusy(row.device)) return this.#backOff(row);
+    this.#evaluateWave();
     if (this.blockedReason !== undefined || this.#countCapacity() <= 0) return;
-    const nowMs = this.#world.nowMs();
+    const nowMs = this.#environment.nowMs();
     // Progress of an earlier update must not count, even if the clock of the node that recorded it is ahead.
-    const orderedMs = Math.floor(Math.max(nowMs, ...facts.progress.map(({ atMs }) => atMs + 1)));
+    const orderedMs = Math.floor(Math.max(nowMs, ...snapshot.progress.map(({ atMs }) => atMs + 1)));
     const has = row.isAsking ? 'maybe' : 'no';
     this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
     this.#order(row, nowMs);
   }
 
-  #onOpenLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
-    const nowMs = this.#world.nowMs();
-    if (facts === undefined) return this.#planLook(row, nowMs);
-    for (const progress of facts.progress) {
+  #onOpenChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
+    const nowMs = this.#environment.nowMs();
+    if (snapshot === undefined) return this.#scheduleCheck(row, nowMs);
+    for (const progress of snapshot.progress) {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
-    if (this.#hasGivenUp(row, facts, nowMs)) return this.#end(row, 'failed', noReason);
+    if (this.#hasGivenUp(row, snapshot, nowMs)) return this.#end(row, 'failed', noReason);
     if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#end(row, 'failed', reason);
     }
-    this.#repeatOrWait(row, facts, nowMs);
+    this.#resendOrWait(row, snapshot, nowMs);
   }
 
-  #hasGivenUp({ orderedMs }: DeviceRow, { progress }: DeviceFacts, nowMs: number): boolean {
+  #hasGivenUp({ orderedMs }: DeviceRow, { progress }: DeviceSnapshot, nowMs: number): boolean {
     const last = progress.at(-1);
-    if (this.#world.retriesItself !== true || last?.state !== 'failed') return false;
+    if (this.#environment.retriesItself !== true || last?.state !== 'failed') return false;
     return last.atMs >= orderedMs && nowMs >= last.atMs + ownRetryMs;
   }
 
-  #repeatOrWait(row: DeviceRow, facts: DeviceFacts, nowMs: number): void {
-    if (!facts.isOnline) row.quietSinceMs = nowMs;
-    const isQuiet = facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
+  #resendOrWait(row: DeviceRow, snapshot: DeviceSnapshot, nowMs: number): void {
+    if (!snapshot.isOnline) row.quietSinceMs = nowMs;
+    const isQuiet = snapshot.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
     const mayRepeat = isQuiet && row.sends < sendsMax;
     if (mayRepeat && this.#mayHaveDropped(row)) this.rows.change(row, { state: 'ordered', has: 'maybe' });
     if (mayRepeat && this.maySend(row)) this.#order(row, nowMs);
-    else this.#planLook(row, nowMs);
+    else this.#scheduleCheck(row, nowMs);
   }
 
   /**
@@ -438,40 +443,43 @@ export class RolloutMachine {
    */
   #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
     return (
-      this.#world.dropsDownload === true && isInterrupted && state !== 'installing' && this.blockedReason === undefined
+      this.#environment.dropsDownload === true &&
+      isInterrupted &&
+      state !== 'installing' &&
+      this.blockedReason === undefined
     );
   }
 
-  #planLook(row: DeviceRow, nowMs: number): void {
+  #scheduleCheck(row: DeviceRow, nowMs: number): void {
     // The reconnect has already scheduled a check.
     if (row.hasReturned) return;
-    const pauseMs = retryDelayMs(lookPauses, row.pauses);
+    const pauseMs = retryDelayMs(checkBackoff, row.pauses);
     const isSure = row.has === 'yes' && !this.#mayHaveDropped(row);
     const timesMs = [nowMs + pauseMs, row.deadlineMs, isSure ? 0 : row.quietSinceMs + quietMs];
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }
 
   /** Restarts the timeout of an order, because a resent order may be the first one that arrives. */
-  #startTime(row: DeviceRow, nowMs: number): void {
+  #restartTimeout(row: DeviceRow, nowMs: number): void {
     const delayMs = Math.max(0, Math.floor(nowMs) - row.orderedMs);
     this.rows.change(row, { delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
   }
 
   #order(row: DeviceRow, nowMs: number): void {
-    this.#startTime(row, nowMs);
-    const dueMs = Math.min(row.deadlineMs, nowMs + lookPauses.backoffMs);
+    this.#restartTimeout(row, nowMs);
+    const dueMs = Math.min(row.deadlineMs, nowMs + checkBackoff.backoffMs);
     this.rows.change(row, { dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
     if (!row.isAsking) this.#orders.push(row);
   }
 
   #yieldsToNewer(row: DeviceRow, selecting?: string): boolean {
-    const newer = this.#world.findNewer(row.device) ?? selecting;
+    const newer = this.#environment.findNewer(row.device) ?? selecting;
     if (newer !== undefined) this.#end(row, 'replaced', `the newer rollout ${newer} has it`);
     return newer !== undefined;
   }
 
-  #rest(row: DeviceRow): void {
-    const dueMs = this.#world.nowMs() + retryDelayMs(tryPauses, row.pauses);
+  #backOff(row: DeviceRow): void {
+    const dueMs = this.#environment.nowMs() + retryDelayMs(attemptBackoff, row.pauses);
     this.rows.change(row, { dueMs, pauses: row.pauses + 1 });
   }
 

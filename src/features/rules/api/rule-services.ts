@@ -29,7 +29,7 @@ export interface RuleServices {
   forward(bridge: string, event: RuleOutput & { readonly isKept?: true }): Promise<void>;
   map(name: string): RuleMap;
   /** Resolves for any HTTP status. MUST NOT follow redirects. Errors MUST NOT reveal more of the URL than its host. */
-  fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer>;
+  fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpResponse>;
   sendMail(mail: Mail, cancel: CancelToken): Promise<void>;
   readSecret(source: 'env' | 'file', name: string): Promise<string>;
   /** Returns an id that is unique in the cluster. */
@@ -97,7 +97,7 @@ export interface HttpRequest {
 /**
  * An HTTP response. The body is parsed if its content type is JSON. Otherwise it is a string, or bytes if it is binary.
  */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly body: unknown;
   /** The header `Retry-After`, only with the status 429 or 503. */

@@ -1,11 +1,11 @@
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 
 /** A condition, and the result that it must have. */
-export type Demand = readonly [condition: ASTNode, result: boolean];
+export type Constraint = readonly [condition: ASTNode, result: boolean];
 
 /** One value for each compared subexpression, by its source text. */
-type Choice = ReadonlyMap<string, unknown>;
-type Test = (choice: Choice) => boolean;
+type Assignment = ReadonlyMap<string, unknown>;
+type Test = (assignment: Assignment) => boolean;
 
 /** Maximum number of value combinations to try. With more, the constraints are assumed to be satisfiable. */
 const casesMax = 10_000;
@@ -24,20 +24,20 @@ const comparisons: Readonly<Record<string, (order: number) => boolean>> = {
  * the values at and between the constants that each field is compared with, and treats every other subexpression as an
  * independent boolean.
  */
-export function canBeMet(demands: readonly Demand[]): boolean {
+export function isSatisfiable(constraints: readonly Constraint[]): boolean {
   const constants = new Map<string, Set<unknown>>();
-  const tests = demands.map(([condition, result]): Test => {
+  const tests = constraints.map(([condition, result]): Test => {
     const test = toTest(condition, constants);
-    return (choice) => test(choice) === result;
+    return (assignment) => test(assignment) === result;
   });
   const subjects = Array.from(constants, ([subject, values]) => [subject, findCases(values)] as const);
   if (subjects.reduce((count, [, cases]) => count * cases.length, 1) > casesMax) return true;
-  const choice = new Map<string, unknown>();
+  const assignment = new Map<string, unknown>();
   const search = (index: number): boolean => {
     const [subject, cases] = subjects[index] ?? [];
-    if (subject === undefined || cases === undefined) return tests.every((test) => test(choice));
+    if (subject === undefined || cases === undefined) return tests.every((test) => test(assignment));
     return cases.some((value) => {
-      choice.set(subject, value);
+      assignment.set(subject, value);
       return search(index + 1);
     });
   };
@@ -49,19 +49,20 @@ function toTest(node: ASTNode, constants: Map<string, Set<unknown>>): Test {
   if (op === 'value') return () => args === true;
   if (op === '!_') {
     const inner = toTest(args, constants);
-    return (choice) => !inner(choice);
+    return (assignment) => !inner(assignment);
   }
   if (op === '&&' || op === '||') {
     const [left, right] = [toTest(args[0], constants), toTest(args[1], constants)];
-    return (choice) => (op === '&&' ? left(choice) && right(choice) : left(choice) || right(choice));
+    return (assignment) =>
+      op === '&&' ? left(assignment) && right(assignment) : left(assignment) || right(assignment);
   }
-  const [subject, constant, sign, how] = toComparison(node);
+  const [subject, constant, sign, operator] = toComparison(node);
   constants.set(subject, (constants.get(subject) ?? new Set()).add(constant));
-  return (choice) => {
-    const value = choice.get(subject);
+  return (assignment) => {
+    const value = assignment.get(subject);
     const areNumbers = typeof value === 'number' && typeof constant === 'number';
-    if (!areNumbers && how !== '==' && how !== '!=') return false;
-    return comparisons[how]?.(areNumbers ? sign * (value - constant) : Number(value !== constant)) === true;
+    if (!areNumbers && operator !== '==' && operator !== '!=') return false;
+    return comparisons[operator]?.(areNumbers ? sign * (value - constant) : Number(value !== constant)) === true;
   };
 }
 
@@ -69,18 +70,18 @@ function toTest(node: ASTNode, constants: Map<string, Set<unknown>>): Test {
  * Normalizes a condition to a comparison with a constant. For two fields, their difference is compared with 0. Any
  * other condition is compared with true.
  */
-function toComparison(node: ASTNode): [subject: string, constant: unknown, sign: number, how: string] {
+function toComparison(node: ASTNode): [subject: string, constant: unknown, sign: number, operator: string] {
   const { op, args } = node;
   const opaque: ReturnType<typeof toComparison> = [serialize(node), true, 1, '=='];
   if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=' && op !== '==' && op !== '!=') return opaque;
   const [left, right] = [serialize(args[0]), serialize(args[1])];
-  const [before, behind] = [findConstant(args[0]), findConstant(args[1])];
-  if (before === undefined && behind === undefined) {
+  const [leftConstant, rightConstant] = [findConstant(args[0]), findConstant(args[1])];
+  if (leftConstant === undefined && rightConstant === undefined) {
     return left < right ? [`${left}\n${right}`, 0, 1, op] : [`${right}\n${left}`, 0, -1, op];
   }
-  const constant = behind === undefined ? before : behind;
+  const constant = rightConstant === undefined ? leftConstant : rightConstant;
   if (typeof constant !== 'number' && op !== '==' && op !== '!=') return opaque;
-  return behind === undefined ? [right, constant, -1, op] : [left, constant, 1, op];
+  return rightConstant === undefined ? [right, constant, -1, op] : [left, constant, 1, op];
 }
 
 function findConstant({ op, args }: ASTNode): unknown {

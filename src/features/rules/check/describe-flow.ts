@@ -27,14 +27,14 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
   }
   const kinds = [...actions, ...filters];
   function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
-    const kind = present(item, kinds)[0]?.[0] ?? 'select';
+    const kind = findFields(item, kinds)[0]?.[0] ?? 'select';
     const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
-    const lines = present(item, ['name', 'after', 'if', 'forEach', 'retry']).map(([name, node]) => [
+    const lines = findFields(item, ['name', 'after', 'if', 'forEach', 'retry']).map(([name, node]) => [
       name,
       toLine(node),
     ]);
     const lists: [string, FlowBox[]][] = [];
-    for (const [name, node] of present(item, ['else', 'onFailure'])) {
+    for (const [name, node] of findFields(item, ['else', 'onFailure'])) {
       lists.push([name, yield* toList(node, `${id}.${name}`)]);
     }
     return { ...box, ...Object.fromEntries(lines), ...Object.fromEntries(lists) };
@@ -49,7 +49,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
   }
   function* toBoxes(names: readonly string[]): Sliced<FlowBox[]> {
     const boxes: FlowBox[] = [];
-    for (const [name, node] of present(rule, names)) boxes.push(yield* toBox(node, name, name, name));
+    for (const [name, node] of findFields(rule, names)) boxes.push(yield* toBox(node, name, name, name));
     return boxes;
   }
   return {
@@ -62,7 +62,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
 const stepsPerSlice = 100;
 const stages = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
 
-function present(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
+function findFields(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
   // A rule can have thousands of steps, so each name is normalized only once. The first of two spellings wins.
   const given = new Map(
     pairsOf(map)

@@ -5,7 +5,7 @@ import { segmentToText } from '../../../base/topic.js';
 import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportError, SourcePosition } from '../../../expression/api.js';
 import { suggestName } from '../../../config/similar-names.js';
-import { findChild, itemsOf, pairsOf, placeIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
+import { findChild, itemsOf, pairsOf, positionIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** Finds the model of a product. */
 export type FindModel = (product: string) => (ThingModel & Pick<ProductModel, 'settings'>) | undefined;
@@ -18,14 +18,14 @@ const stepsPerSlice = 5000;
 const commandSteps = 25;
 
 /** Returns an error message for the first name in a valid rule that is missing from the model of its product. */
-export function* findMisfit(text: string, findModel: FindModel): Sliced<string | undefined> {
-  let misfit: string | undefined;
-  const report: ReportError = (_place, expected, found) => void (misfit ??= `expected ${expected}, found ${found}`);
+export function* findModelMismatch(text: string, findModel: FindModel): Sliced<string | undefined> {
+  let mismatch: string | undefined;
+  const report: ReportError = (_place, expected, found) => void (mismatch ??= `expected ${expected}, found ${found}`);
   for (const document of parseYaml(text)) {
     const { contents } = document.tree;
     if (contents !== null) yield* new ModelCheck(findModel, document, report).check(contents);
   }
-  return misfit;
+  return mismatch;
 }
 
 /** Compares the names of properties, events and commands in a rule with the models of the products that it names. */
@@ -94,7 +94,7 @@ export class ModelCheck {
       for (const name of path.split('.').slice(0, call === undefined ? undefined : -1)) {
         const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
         if (inner.length === 0) {
-          const place = placeIn(this.#document, node, textOf(node), offset);
+          const place = positionIn(this.#document, node, textOf(node), offset);
           this.#expect(place, `a property of ${owner}`, name, Object.assign({}, ...maps));
         }
         if (this.#mustPause(maps.length)) yield;

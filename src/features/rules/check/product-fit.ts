@@ -10,7 +10,7 @@ import { productsOf } from '../../devices/api/node-products.js';
 import { readProductDocument } from '../../devices/api/product-document.js';
 import type { ThingModel } from '../../devices/api/product.js';
 import { listTimedByProfiles } from '../../devices/api/timed-products.js';
-import { findMisfit } from './model-check.js';
+import { findModelMismatch } from './model-check.js';
 import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
 
 /**
@@ -31,7 +31,7 @@ export function followProducts(node: HostNode): NonNullable<ResourceKind['follow
       const model = await finishWithPauses(readProductDocument(product), createYield(clock));
       const findModel = (name: string): ThingModel | undefined =>
         name === toOwnName(product.name) ? model : undefined;
-      return ({ source }) => finishWithPauses(findMisfit(source, findModel), createYield(clock));
+      return ({ source }) => finishWithPauses(findModelMismatch(source, findModel), createYield(clock));
     },
     review: (tenant) => {
       const timed = listTimedProducts(node, tenant);
@@ -63,7 +63,7 @@ export function listTimedProducts(node: HostNode, tenant: string | undefined): S
  * Rechecks a running rule whenever its products change. `trouble` returns the mismatch between the rule and the product
  * models, if any.
  */
-export async function watchFit(
+export async function watchCompatibility(
   node: HostNode,
   first: ResourceDocument,
 ): Promise<{
@@ -71,22 +71,22 @@ export async function watchFit(
   update(next: ResourceDocument): Promise<void>;
   stop(): void;
 }> {
-  let fit = new ProductFit(node, first);
-  const stop = productsOf(node).added.add(() => void fit.refresh());
-  await fit.refresh();
+  let compatibility = new ProductCompatibility(node, first);
+  const stop = productsOf(node).added.add(() => void compatibility.refresh());
+  await compatibility.refresh();
   return {
     trouble: () => {
       // A product may have been deleted, which causes no notification.
-      void fit.refresh();
-      return fit.mismatch;
+      void compatibility.refresh();
+      return compatibility.mismatch;
     },
-    update: (next) => (fit = new ProductFit(node, next)).refresh(),
+    update: (next) => (compatibility = new ProductCompatibility(node, next)).refresh(),
     stop,
   };
 }
 
 /** Tracks whether one version of a stored rule matches the current product models of the node. */
-class ProductFit {
+class ProductCompatibility {
   /** Describes the mismatch, or is `undefined` if there is none. */
   mismatch: string | undefined = undefined;
   readonly #node: HostNode;
@@ -130,10 +130,11 @@ class ProductFit {
     };
     await checksOf(this.#node).pause();
     const why = await withYaml(clock, source, () =>
-      finishWithPauses(findMisfit(source, findModel), createYield(clock)),
+      finishWithPauses(findModelMismatch(source, findModel), createYield(clock)),
     );
-    const misfit = why && `it does not fit its product: ${why}`;
-    if (misfit !== undefined && misfit !== this.mismatch) logger.warn('a rule does not fit its product', { rule, why });
-    [this.#models, this.mismatch] = [models, misfit];
+    const mismatch = why && `it does not fit its product: ${why}`;
+    if (mismatch !== undefined && mismatch !== this.mismatch)
+      logger.warn('a rule does not fit its product', { rule, why });
+    [this.#models, this.mismatch] = [models, mismatch];
   }
 }

@@ -7,11 +7,11 @@ import { textToValue } from '../cluster/text-to-value.js';
 import { findProducts } from '../facts/device-topics.js';
 import { findChild, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 import type { RulePlan } from '../machine/rule-plan.js';
-import { canBeMet, type Demand } from './can-be-true.js';
+import { isSatisfiable, type Constraint } from './can-be-true.js';
 import type { FindModel } from './model-check.js';
 
 /** A rule that was parsed without errors. */
-export interface ReadRule {
+export interface ParsedRule {
   readonly node: ParsedNode | undefined;
   readonly patterns: readonly TopicPattern[];
   readonly plan: RulePlan;
@@ -22,14 +22,14 @@ export interface ReadRule {
 }
 
 /** Returns a warning for each part of a rule that is valid, but probably does not do what its author intends. */
-export function findRuleDoubts(rule: ReadRule): string[] {
+export function findRuleWarnings(rule: ParsedRule): string[] {
   return [...findSharedKey(rule), ...findEndlessAlarm(rule), ...findQuotedSettings(rule)].map(
     (text) => `rule ${rule.plan.name}: ${text}`,
   );
 }
 
 /** Warns if `each` uses a device id without its product. An id is unique only within its product. */
-function findSharedKey(rule: ReadRule): string[] {
+function findSharedKey(rule: ParsedRule): string[] {
   const each = findChild(rule.node, 'each');
   const sources = rule.patterns.filter(({ text }) => /^\/device(?:\/|$)/.test(text));
   const products = new Set(sources.map(({ segments }) => segments[1]));
@@ -43,11 +43,11 @@ function findSharedKey(rule: ReadRule): string[] {
   const hasDevice = names.has(device ?? '') || /\bvalue\.device\b/.test(text);
   const hasProduct = names.has(product ?? '') || names.has('topic') || /\bvalue\.product\b/.test(text);
   if (!hasDevice || hasProduct) return [];
-  const better = `${product ?? 'value.product'} + "/" + ${device ?? 'value.device'}`;
-  return [`each leaves out the product, so boiler/1 and pump/1 share one key; write each: ${better}`];
+  const suggestion = `${product ?? 'value.product'} + "/" + ${device ?? 'value.device'}`;
+  return [`each leaves out the product, so boiler/1 and pump/1 share one key; write each: ${suggestion}`];
 }
 
-function findEndlessAlarm(rule: ReadRule): string[] {
+function findEndlessAlarm(rule: ParsedRule): string[] {
   const { alarm: plan, window } = rule.plan;
   if (plan === undefined) return [];
   const alarm = findChild(rule.node, 'alarm');
@@ -55,12 +55,12 @@ function findEndlessAlarm(rule: ReadRule): string[] {
   const end = clear ?? (plan.times === undefined ? raise : undefined);
   // `clear: false` means that only a user clears the alarm.
   if (end === undefined || /^false$/i.test(textOf(clear))) return [];
-  const ends: Demand = [parse(rule, end), end === clear];
+  const ends: Constraint = [parse(rule, end), end === clear];
   const lead = `the alarm can never clear, because ${end === clear ? 'clear is false' : 'raise is true'} for every event`;
-  if (!canBeMet([ends])) return [`${lead}; write clear: false if only a person shall end it`];
+  if (!isSatisfiable([ends])) return [`${lead}; write clear: false if only a person shall end it`];
   // An alarm on a window also evaluates windows that `where` leaves empty, so `where` cannot stop it from clearing.
   const where = window === undefined ? findChild(rule.node, 'where') : undefined;
-  if (where === undefined || canBeMet([ends, [parse(rule, where), true]])) return [];
+  if (where === undefined || isSatisfiable([ends, [parse(rule, where), true]])) return [];
   return [`${lead} that passes where; let where pass the normal values too`];
 }
 
@@ -68,7 +68,7 @@ function findEndlessAlarm(rule: ReadRule): string[] {
  * Warns if a setting is compared with a quoted value such as "5". A setting that parses as a number is a number, and
  * equals no string, unless its product declares it as text.
  */
-function findQuotedSettings({ node, expressions, patterns, findModel }: ReadRule): string[] {
+function findQuotedSettings({ node, expressions, patterns, findModel }: ParsedRule): string[] {
   if (node === undefined || !expressions.usedAttributes.includes('settings')) return [];
   const comparisons = scalarsOf(node).flatMap((one) =>
     Array.from(textOf(one).matchAll(/(?<![\w.])settings\.(\w+) *[=!]= *["']([^"']{1,40})["']/g)),
@@ -83,6 +83,6 @@ function findQuotedSettings({ node, expressions, patterns, findModel }: ReadRule
     );
 }
 
-function parse({ expressions }: ReadRule, field: ParsedNode): ASTNode {
+function parse({ expressions }: ParsedRule, field: ParsedNode): ASTNode {
   return expressions.parse(textOf(field));
 }

@@ -10,8 +10,8 @@ export function findHint(
   topics: readonly string[] = [],
   missingField?: string,
 ): string | undefined {
-  const lack = findLackHint(counters, missingField);
-  if (lack !== undefined) return lack;
+  const missingFieldHint = findMissingFieldHint(counters, missingField);
+  if (missingFieldHint !== undefined) return missingFieldHint;
   const { in: taken = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
   if (taken === 0 && from.length > 0) return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   if (taken === 0) return undefined;
@@ -23,7 +23,10 @@ export function findHint(
 }
 
 /** `matched` and `unknown` also count the latest values that a new rule evaluates, which are not events. */
-function findLackHint(counters: Readonly<Record<string, number>>, field: string | undefined): string | undefined {
+function findMissingFieldHint(
+  counters: Readonly<Record<string, number>>,
+  field: string | undefined,
+): string | undefined {
   if (field === undefined) return undefined;
   const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
   if (out === 0 && unknown >= Math.max(taken - failed, matched)) {
@@ -52,9 +55,9 @@ function explainSilence(from: readonly string[], topics: readonly string[]): str
   return '; scalebus top shows the topics in use';
 }
 
-type Texts = readonly string[];
+type Strings = readonly string[];
 
-const nearMisses: readonly (readonly [string, (patterns: Texts, topic: Texts) => boolean])[] = [
+const nearMisses: readonly (readonly [string, (patterns: Strings, topic: Strings) => boolean])[] = [
   [
     'which differs in letter case or in the form of an accent',
     (patterns, topic) => matchesSome(patterns.map(fold), topic.map(fold)),
@@ -73,7 +76,7 @@ const nearMisses: readonly (readonly [string, (patterns: Texts, topic: Texts) =>
   ],
 ];
 
-function matchesSome(patterns: Texts, topic: Texts): boolean {
+function matchesSome(patterns: Strings, topic: Strings): boolean {
   return patterns.some((pattern) => matchesPattern(pattern, topic));
 }
 

@@ -8,7 +8,7 @@ import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import type { InvokeOptions } from '../../../cluster/rpc/api.js';
-import type { HttpAnswer, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';
+import type { HttpResponse, HttpRequest, Mail, RuleOutput, RuleServices, StepReport } from '../api/rule-services.js';
 import type { SharedMap } from '../../shared/api.js';
 import type { EventStream } from '../../../state/streams/api.js';
 import { sendHttp } from './send-http.js';
@@ -25,14 +25,14 @@ import { isIsolated } from '../../../host/isolated.js';
 export const actionServicesOf = perNode('actions of rules', (host) => new ActionServices(host));
 
 /** Maximum number of HTTP responses that are read in one event loop turn. Each takes up to 0.4 ms. */
-const answersPerTurn = 32;
+const responsesPerTurn = 32;
 /**
  * How long to wait for confirmation after a mail was fully transmitted. The server will probably deliver it, so an
  * earlier timeout causes duplicates (RFC 5321, 4.5.3.2.6).
  */
 const mailConfirmMs = 600_000;
 
-function findSecretsFolder(): string {
+function getSecretsDirectory(): string {
   const given = process.env['SCALEBUS_RULE_SECRETS'] ?? '';
   return given === '' ? '/run/secrets/rules' : given;
 }
@@ -42,12 +42,12 @@ class ActionServices implements RuleServices {
   readonly #node: FeatureHost;
   readonly #watchers = new Listeners<StepReport>();
   readonly #streams = new Map<string, Promise<EventStream>>();
-  readonly #answers: TurnBudget;
+  readonly #responseBudget: TurnBudget;
   #ids = 0;
 
   constructor(node: FeatureHost) {
     this.#node = node;
-    this.#answers = new TurnBudget(node.parts.clock, answersPerTurn);
+    this.#responseBudget = new TurnBudget(node.parts.clock, responsesPerTurn);
   }
 
   watchSteps(watcher: (report: StepReport) => void): Unlisten {
@@ -97,18 +97,18 @@ class ActionServices implements RuleServices {
     return shared.map(name);
   }
 
-  fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer> {
-    return this.#within(request.timeoutMs, cancel, (signal) => sendHttp(request, signal, this.#answers));
+  fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpResponse> {
+    return this.#withTimeout(request.timeoutMs, cancel, (signal) => sendHttp(request, signal, this.#responseBudget));
   }
 
   sendMail(mail: Mail, cancel: CancelToken): Promise<void> {
-    return this.#within(mail.timeoutMs, cancel, (signal, extend) =>
+    return this.#withTimeout(mail.timeoutMs, cancel, (signal, extend) =>
       sendMail(mail, signal, () => extend(Math.max(mail.timeoutMs, mailConfirmMs))),
     );
   }
 
   async readSecret(source: 'env' | 'file', name: string): Promise<string> {
-    const read = source === 'file' ? decodeTextFile(await readFile(join(findSecretsFolder(), name))) : undefined;
+    const read = source === 'file' ? decodeTextFile(await readFile(join(getSecretsDirectory(), name))) : undefined;
     const fromFile = read?.kind === 'text' ? read.text : undefined;
     const text = (source === 'env' ? process.env[name] : fromFile)?.trim() ?? '';
     if (text !== '') return text;
@@ -120,7 +120,7 @@ class ActionServices implements RuleServices {
     return `${this.#node.name}/${this.#node.epoch}/${this.#ids}`;
   }
 
-  #within<T>(
+  #withTimeout<T>(
     timeoutMs: number,
     cancel: CancelToken,
     run: (signal: AbortSignal, extend: (waitMs: number) => void) => Promise<T>,

@@ -1,18 +1,18 @@
 import { ClusterError, readField } from '../../../base/errors.js';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import { sleep } from '../../../base/time/waiting.js';
-import { findText, readAlarmRequest } from '../state/alarm-requests.js';
+import { findStringField, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { callWire } from '../../../host/operations/ask-nodes.js';
 import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
-import { type AlarmWish, peersContract } from './peers-contract.js';
+import { type AlarmCommand, peersContract } from './peers-contract.js';
 
 type AlarmsNode = Parameters<typeof clusterAlarms>[0];
 
 /** The responses of all nodes to one list request. */
-interface Answers {
+interface OwnerResponses {
   /** The responses of all rounds, oldest first. */
   readonly parts: readonly OwnAlarms[];
   /** True if `parts` covers every slot of every rule. */
@@ -20,14 +20,14 @@ interface Answers {
   readonly hasErrors: boolean;
 }
 
-const answerMs = 2000;
+const responseTimeoutMs = 2000;
 const pageMax = 1000;
 /**
  * How long a list retries while slots are moving. It covers a handover but not a failover, so that after a failure the
  * caller gets the alarms of the other slots without waiting.
  */
 const movingMs = 1000;
-const movingPauses: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
+const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
 /**
  * Returns the alarms API of the cluster for any running node, which needs no rule of its own. Without `parts`, a list
@@ -46,8 +46,8 @@ export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<
 export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowledge' | 'clear'> {
   return {
     list: async (query) => list(node, readQuery(query)),
-    acknowledge: async (request) => change(node, readWish('acknowledge', request)),
-    clear: async (request) => change(node, readWish('clear', request)),
+    acknowledge: async (request) => change(node, readAlarmCommand('acknowledge', request)),
+    clear: async (request) => change(node, readAlarmCommand('clear', request)),
   };
 }
 
@@ -57,20 +57,20 @@ export function readQuery(given: unknown): AlarmQuery & { readonly limit: number
   if (typeof limit !== 'number' || !Number.isInteger(limit) || limit < 1 || limit > pageMax) {
     throw new ClusterError('invalid-value', `limit must be an integer from 1 to ${pageMax}`);
   }
-  return { rule: findText(given, 'rule', 64), after: findText(given, 'after', 512), limit };
+  return { rule: findStringField(given, 'rule', 64), after: findStringField(given, 'after', 512), limit };
 }
 
 /** Validates a request to acknowledge or clear an alarm. Throws `invalid-value`. */
-export function readWish(wish: unknown, given: unknown): AlarmWish {
-  const [rule, key] = [findText(given, 'rule', 64), findText(given, 'key', 256)];
+export function readAlarmCommand(command: unknown, given: unknown): AlarmCommand {
+  const [rule, key] = [findStringField(given, 'rule', 64), findStringField(given, 'key', 256)];
   if (rule === undefined || key === undefined) {
     throw new ClusterError('invalid-value', 'give the rule and the key of the alarm');
   }
-  return { ...readAlarmRequest(rule, key, given), wish: wish === 'clear' ? wish : 'acknowledge' };
+  return { ...readAlarmRequest(rule, key, given), wish: command === 'clear' ? command : 'acknowledge' };
 }
 
 async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
-  const { parts, isComplete, hasErrors } = await askOwners(node, query);
+  const { parts, isComplete, hasErrors } = await queryOwners(node, query);
   // A moving slot can appear in two responses, so the newest alarm wins. In the sort key, the space sorts before all
   // characters of a rule name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
@@ -78,16 +78,16 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
   const [cut] = parts
     .flatMap(({ rule, alarms, isCut }) => (isCut === true ? `${rule} ${alarms.at(-1)?.key}` : []))
     .toSorted();
-  const places = [...found.keys()]
-    .filter((place) => cut === undefined || place < cut)
+  const sortKeys = [...found.keys()]
+    .filter((sortKey) => cut === undefined || sortKey < cut)
     .toSorted()
     .slice(0, query.limit);
   // A lost node makes the list partial: it may be raising alarms on the other side of a partition.
   const partial =
     !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
-  const next = found.size > places.length ? { next: places.at(-1) ?? '' } : {};
+  const next = found.size > sortKeys.length ? { next: sortKeys.at(-1) ?? '' } : {};
   return {
-    alarms: places.flatMap((place) => found.get(place) ?? []),
+    alarms: sortKeys.flatMap((sortKey) => found.get(sortKey) ?? []),
     total: countAlarms(parts),
     partial,
     ...next,
@@ -99,18 +99,27 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
  * Queries all nodes for their alarms, and retries while a slot is in no response because of its handover. The responses
  * of all rounds are combined, because a different slot may be moving in each round.
  */
-async function askOwners({ rpc, parts: own }: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<Answers> {
+async function queryOwners(
+  { rpc, parts: own }: AlarmsNode,
+  query: ReturnType<typeof readQuery>,
+): Promise<OwnerResponses> {
   const clock = own?.clock;
   const untilMs = (clock?.now() ?? 0) + movingMs;
   const parts: OwnAlarms[] = [];
   for (let round = 0; ; round += 1) {
-    const answers = await rpc.callAll(peersContract, 'alarms', { ...query, mayCut: true }, { timeoutMs: answerMs });
-    for (const answer of answers) if (answer.kind === 'value') for (const part of answer.value) parts.push(part);
+    const responses = await rpc.callAll(
+      peersContract,
+      'alarms',
+      { ...query, mayCut: true },
+      { timeoutMs: responseTimeoutMs },
+    );
+    for (const response of responses)
+      if (response.kind === 'value') for (const part of response.value) parts.push(part);
     const counts = countBySlot(parts);
     const isComplete = parts.every(({ rule, slots }) => counts.get(rule)?.size === slots);
-    const pauseMs = retryDelayMs(movingPauses, round);
+    const pauseMs = retryDelayMs(movingBackoff, round);
     if (isComplete || clock === undefined || clock.now() + pauseMs > untilMs) {
-      return { parts, isComplete, hasErrors: answers.some(({ kind }) => kind === 'error') };
+      return { parts, isComplete, hasErrors: responses.some(({ kind }) => kind === 'error') };
     }
     await sleep(clock, pauseMs);
   }
@@ -133,16 +142,16 @@ function countBySlot(parts: readonly OwnAlarms[]): ReadonlyMap<string, ReadonlyM
   return rules;
 }
 
-async function change({ rpc }: AlarmsNode, wish: AlarmWish): Promise<Alarm> {
-  const { rule } = wish;
+async function change({ rpc }: AlarmsNode, command: AlarmCommand): Promise<Alarm> {
+  const { rule } = command;
   const client = rpc.client(peersContract);
   const missing = new ClusterError('not-found', `no node runs a rule ${rule} with an alarm`);
   const offers = rpc.instances(peersContract).map(async ({ node }) => {
-    if ((await client.alarms({ rule, limit: 1 }, { node, timeoutMs: answerMs })).length === 0) throw missing;
+    if ((await client.alarms({ rule, limit: 1 }, { node, timeoutMs: responseTimeoutMs })).length === 0) throw missing;
     return node;
   });
   const node = await Promise.any(offers).catch(({ errors }: AggregateError) => {
     throw ClusterError.from(errors.find((error) => error !== missing) ?? missing, 'unavailable');
   });
-  return client.change(wish, { node });
+  return client.change(command, { node });
 }

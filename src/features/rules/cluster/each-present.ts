@@ -35,11 +35,11 @@ const selectorsMax = 50;
 export async function* eachPresent(
   node: HostNode,
   tenant: string | undefined,
-  texts: readonly string[],
+  patternStrings: readonly string[],
 ): AsyncGenerator<PresentTopic> {
-  const patterns = texts.flatMap((text) => parsePattern(text));
+  const patterns = patternStrings.flatMap((text) => parsePattern(text));
   const below = (root: string): TopicPattern[] => patterns.filter(({ segments }) => segments[0] === root);
-  const isWanted = ({ topic }: PresentTopic): boolean => {
+  const matches = ({ topic }: PresentTopic): boolean => {
     const segments = topicToSegments(topic);
     return patterns.some(({ text }) => matchesPattern(text, segments));
   };
@@ -49,7 +49,7 @@ export async function* eachPresent(
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
     for await (const page of eachSelected(node, scope, 1000)) {
       const gone = await findGoneParents(node, below('device-state').length > 0 ? page : []);
-      yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(isWanted);
+      yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(matches);
     }
   }
   for (const filter of new Set(below('mqtt').map(toFilter))) {
@@ -59,7 +59,7 @@ export async function* eachPresent(
         topic: own ?? '',
         read: async () => ({ whole: payload, parts: [{ value: payload, headers: {} }] }),
       };
-      if (own !== undefined && isWanted(present)) yield present;
+      if (own !== undefined && matches(present)) yield present;
     }
   }
 }
@@ -85,7 +85,7 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
  * True if the device is offline only because its node has gone, so that it may reconnect. A child goes offline with its
  * parent, also if the node of both has stopped.
  */
-function mayReturn({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
+function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
   if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
   return reason === 'stopping' || reason === 'node-lost';
 }
@@ -99,7 +99,7 @@ async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): 
   const gone = new Set<string>();
   for (let at = 0; at < parents.length; at += selectorsMax) {
     for await (const page of eachSelected(node, parents.slice(at, at + selectorsMax), selectorsMax)) {
-      for (const info of page) if (info.state !== 'online' && !mayReturn(info, gone)) gone.add(info.device);
+      for (const info of page) if (info.state !== 'online' && !mayReconnect(info, gone)) gone.add(info.device);
     }
   }
   return gone;
@@ -117,7 +117,7 @@ function toTopics(
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
   if (sinceMs !== undefined) {
-    const wanted = info.wanted && { version: info.wanted.version, state: info.wanted.state };
+    const desired = info.wanted && { version: info.wanted.version, state: info.wanted.state };
     const whole = withoutUndefined({
       device,
       state,
@@ -128,12 +128,12 @@ function toTopics(
       edge,
       labels,
       parent,
-      wanted,
+      wanted: desired,
     });
     topics.push({
       topic: stateTopic({ product, id }),
       sinceMs,
-      mayReturn: mayReturn(info, goneParents),
+      mayReturn: mayReconnect(info, goneParents),
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }

@@ -5,20 +5,20 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { findStateName, readWholeInfo, toLastValue } from '../../devices/api/device-facts.js';
+import { findStateName, readCompleteInfo, toLastValue } from '../../devices/api/device-facts.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import { loadDevices } from '../../devices/api/directory.js';
 import { productsOf } from '../../devices/api/node-products.js';
-import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
+import { DeviceCache, type AttributesLease } from '../facts/device-cache.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 
 /** Returns the device attribute caches of a node. They are created for the first rule that reads device attributes. */
-export const nodeFactsOf = perNode('facts of devices', (node) => new NodeFacts(node));
+export const nodeAttributesOf = perNode('facts of devices', (node) => new NodeAttributes(node));
 
 /**
  * Holds one `DeviceCache` for the operator's rules and one per tenant, so that none can evict the devices of another.
  */
-class NodeFacts {
+class NodeAttributes {
   readonly #node: HostNode;
   readonly #caches = new Map<string | undefined, { readonly cache: DeviceCache; leaseCount: number }>();
   #following: { readonly states: BusSubscription; stop(): void } | undefined;
@@ -27,7 +27,7 @@ class NodeFacts {
     this.#node = node;
   }
 
-  open(tenant: string | undefined, quota: TenantQuota | undefined): FactsLease {
+  open(tenant: string | undefined, quota: TenantQuota | undefined): AttributesLease {
     const { states } = (this.#following ??= this.#follow());
     const used = this.#caches.get(tenant) ?? { cache: this.#createCache(quota), leaseCount: 0 };
     this.#caches.set(tenant, used);
@@ -62,7 +62,7 @@ class NodeFacts {
       account: quota?.events,
       findBytesMax: () => (quota === undefined ? bytesMax : quota.events.bytesMax / 2),
       readDevice: async (name) => ({
-        ...(await outsideCalls(() => readWholeInfo(node, name))),
+        ...(await outsideCalls(() => readCompleteInfo(node, name))),
         model: productsOf(node).find(nameToRef(name).product)?.model,
       }),
       readValues: async (name) => {
@@ -81,17 +81,17 @@ class NodeFacts {
    */
   #follow(): { readonly states: BusSubscription; stop(): void } {
     const { bus, members$ } = this.#node;
-    const doubt = (): void => {
+    const markStale = (): void => {
       for (const { cache } of this.#caches.values()) cache.markStale();
     };
-    const options = { id: 'devices of rules', onGap: doubt, onDropped: doubt };
+    const options = { id: 'devices of rules', onGap: markStale, onDropped: markStale };
     const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);
     // The types of settings come from the product, so a product change makes the caches stale.
-    const unlisten = productsOf(this.#node).added.add(doubt);
+    const unlisten = productsOf(this.#node).added.add(markStale);
     let members = '';
     const following = members$.subscribe(() => {
       const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
-      if (members !== now.join()) doubt();
+      if (members !== now.join()) markStale();
       members = now.join();
     });
     return {

@@ -11,7 +11,7 @@ import { actionServicesOf } from './action-services.js';
 import { createDeviceFeed } from '../totals/device-feed.js';
 import { eachPresent, readReports } from './each-present.js';
 import { createLocalHost } from './local-host.js';
-import { nodeFactsOf } from './node-facts.js';
+import { nodeAttributesOf } from './node-facts.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
@@ -94,7 +94,7 @@ export async function startRunner(
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
-      openFacts: (quota: TenantQuota | undefined) => nodeFactsOf(node).open(tenant, quota),
+      openFacts: (quota: TenantQuota | undefined) => nodeAttributesOf(node).open(tenant, quota),
       eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
@@ -113,17 +113,17 @@ export async function startRunner(
   const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);
   const served = serveRules(node);
   served.extend(options);
-  const hide = served.add(runner, { ...host, ...ownHost });
+  const unregister = served.add(runner, { ...host, ...ownHost });
   await beginOutsideCalls(() => runner.start()).catch((error: unknown) => {
-    hide();
+    unregister();
     throw error;
   });
   runners.add(runner);
   const metrics = new CounterMetrics(parts, readIfChanged(runner));
-  const hideLags = lagsOf(node).add(() => runner.lags());
+  const unregisterLags = lagsOf(node).add(() => runner.lags());
   const stop = async (reason?: string): Promise<void> => {
-    hide();
-    hideLags();
+    unregister();
+    unregisterLags();
     await runner.stop(reason);
     if (!runners.delete(runner)) return;
     metrics.stop();

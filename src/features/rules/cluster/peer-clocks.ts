@@ -6,9 +6,9 @@ import { hashText } from '../../../base/hash.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { peersContract } from './peers-contract.js';
 
-const askEveryMs = 30_000;
+const measureIntervalMs = 30_000;
 /** Timeout of a clock query. A slower response gives too inaccurate an offset. */
-const answerMsMax = 500;
+const responseMsMax = 500;
 /** Clocks that differ by less than this, plus the measurement error, count as equal. */
 const equalMs = 20;
 const clocksMax = 4096;
@@ -41,7 +41,7 @@ export class PeerClocks {
       else this.oldNodes.delete(name);
       this.#timers.get(name)?.();
       this.#timers.delete(name);
-      if (kind === 'added' && name !== node.name) this.#plan(name, 0);
+      if (kind === 'added' && name !== node.name) this.#schedule(name, 0);
     });
   }
 
@@ -63,25 +63,25 @@ export class PeerClocks {
     this.#timers.clear();
   }
 
-  #plan(name: string, waitMs: number): void {
+  #schedule(name: string, waitMs: number): void {
     const { clock } = this.#node.parts;
-    const ask = async (): Promise<void> => {
-      const isKnown = await this.#ask(name);
-      if (this.#timers.get(name) === cancel) this.#plan(name, isKnown ? askEveryMs : answerMsMax);
+    const measure = async (): Promise<void> => {
+      const isKnown = await this.#measure(name);
+      if (this.#timers.get(name) === cancel) this.#schedule(name, isKnown ? measureIntervalMs : responseMsMax);
     };
-    const cancel = clock.setTimer(after(clock.now(), waitMs), () => void outsideCalls(ask));
+    const cancel = clock.setTimer(after(clock.now(), waitMs), () => void outsideCalls(measure));
     this.#timers.set(name, cancel);
   }
 
-  async #ask(name: string): Promise<boolean> {
+  async #measure(name: string): Promise<boolean> {
     const { clock, logger } = this.#node.parts;
     const start = clock.now();
     try {
       const wallMs = await this.#node.rpc
         .client(peersContract)
-        .clock(undefined, { node: name, timeoutMs: answerMsMax });
+        .clock(undefined, { node: name, timeoutMs: responseMsMax });
       const errorMs = (clock.now() - start) / 2;
-      if (errorMs > answerMsMax) return false;
+      if (errorMs > responseMsMax) return false;
       this.#clocks.set(nameToClockId(name), { baseMs: wallMs - start - errorMs, errorMs });
       return true;
     } catch (error) {

@@ -4,7 +4,7 @@ import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.js';
 
 /** A request to acknowledge or clear an alarm. `wish` selects the action. */
-export type AlarmWish = AlarmRequest & { readonly wish: 'acknowledge' | 'clear' };
+export type AlarmCommand = AlarmRequest & { readonly wish: 'acknowledge' | 'clear' };
 
 /** The service that nodes with stateful rules call on each other. */
 export const peersContract = defineService('scalebus.rule-state', {
@@ -17,7 +17,7 @@ export const peersContract = defineService('scalebus.rule-state', {
      * earlier releases do not.
      */
     alarms: call<AlarmQuery & { readonly mayCut?: boolean }, readonly OwnAlarms[]>({ idempotent: true }),
-    change: call<AlarmWish, Alarm>(),
+    change: call<AlarmCommand, Alarm>(),
     /**
      * Returns a page of the mutes, or `undefined` if they match `digest`. Earlier releases have neither this method nor
      * `tellMutes`.

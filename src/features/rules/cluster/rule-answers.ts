@@ -1,5 +1,5 @@
 import type { RuleFault } from '../rule-fault.js';
-import type { RuleActivity, RuleFlow, TrialDevice, TrialEvent } from '../rule-view.js';
+import type { RuleActivity, RuleFlow, DryRunDevice, DryRunEvent } from '../rule-view.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
 
 /** A rule with the sum of its counters on all nodes. */
@@ -56,15 +56,15 @@ export interface RuleCheck {
 }
 
 /** A dry run of rules on at most 1000 events. It sends nothing. */
-export interface TrialRequest {
+export interface DryRunRequest {
   readonly text: string;
-  readonly events: readonly TrialEvent[];
+  readonly events: readonly DryRunEvent[];
   /** Time that passes after the last event, for windows and alarms. @defaultValue 0 */
   readonly waitMs?: number;
   /** The results of named steps. */
   readonly answers?: Readonly<Record<string, unknown>>;
   /** Device attributes by `product/id`. Other devices have no labels, settings or values. */
-  readonly devices?: Readonly<Record<string, TrialDevice>>;
+  readonly devices?: Readonly<Record<string, DryRunDevice>>;
 }
 
 /** What happened in a dry run, in order. `isCut` means that the run was ended early, such as at 5000 entries. */

@@ -9,9 +9,9 @@ import type { HostNode } from '../../../host/host-node.js';
 import { SharedMutes } from '../mutes/shared-mutes.js';
 import { alarmsContract } from '../operations.js';
 import { addDeliveries } from '../receivers/add-deliveries.js';
-import { activeAlarms, readQuery, readWish } from './cluster-alarms.js';
+import { activeAlarms, readQuery, readAlarmCommand } from './cluster-alarms.js';
 import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
-import { PeerQuestions } from './peer-questions.js';
+import { PeerQueries } from './peer-questions.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
 import { retainedRecordsOf } from '../../../state/placement/api/spared-records.js';
@@ -33,7 +33,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   rpc.register(
     peersContract,
     {
-      readMutes: (wish) => mutes.read(wish),
+      readMutes: (command) => mutes.read(command),
       tellMutes: (records) => mutes.take(records),
       clock: () => parts.clock.wallMs(),
       alarms: async (given) => {
@@ -44,7 +44,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return listOwn(alarmRules(), query, readField(given, 'mayCut') === true);
       },
       change: (given) => {
-        const { wish, ...request } = readWish(given.wish, given);
+        const { wish, ...request } = readAlarmCommand(given.wish, given);
         const keyed = alarmRules().get(request.rule);
         if (keyed === undefined) {
           throw new ClusterError('not-found', `${node.name} does not run the rule ${request.rule}`);
@@ -58,13 +58,13 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   const list: typeof alarms.list = async (query) => addDeliveries(node, placement, await alarms.list(query));
   rpc.register(alarmsContract, { ...alarms, list }, { id: 'node' });
   const clocks = new PeerClocks(node);
-  const questions = new PeerQuestions(node, placement);
+  const queries = new PeerQueries(node, placement);
   // Stateful rules read these clocks, so they stop first.
   parts.onStop('rule state', async () => {
     const withState = [...runners].filter((runner) => runner.stats().some(({ state }) => state !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));
     clocks.stop();
-    questions.stop();
+    queries.stop();
     mutes.stop();
   });
   await mutes.start();
@@ -75,7 +75,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
-    questions,
+    questions: queries,
     mutes: mutes.table,
   };
 }

@@ -21,14 +21,14 @@ import {
   type RulePage,
   type RuleRow,
   type ServedRow,
-  type TrialRequest,
+  type DryRunRequest,
   type TrialResult,
 } from './rule-answers.js';
 import { ruleContract } from '../operations.js';
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
-import { runTrial } from '../trial/rule-trial.js';
-import { readTrialDevices } from '../trial/trial-devices.js';
-import { readTrialEvent } from '../trial/trial-event.js';
+import { runDryRun } from '../trial/rule-trial.js';
+import { readDryRunDevices } from '../trial/trial-devices.js';
+import { readDryRunEvent } from '../trial/trial-event.js';
 import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import type { PastRequest, PastResult } from '../trial/past-answers.js';
@@ -66,7 +66,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         checkInteger('limit', limit, 1, 500);
         return here ? { rules: rules.rows(after, limit + 1), missing: [] } : listAll(node, after, limit);
       },
-      info: (asked) => (asked.here === true ? rules.info(asked.name, asked.key) : gatherInfo(node, asked)),
+      info: (query) => (query.here === true ? rules.info(query.name, query.key) : gatherInfo(node, query)),
       pause: ({ name, paused, here = false }) => {
         checkFlag('paused', paused);
         if (!here) return pauseAll(node, name, paused);
@@ -87,12 +87,12 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         withHeap(pool, async (heap) => {
           // The promise is wrapped in an array, so that `withSources` does not await it and retain the parsed YAML
           // during the dry run.
-          const [trial] = await withSources(
+          const [dryRun] = await withSources(
             node,
             { text: request.text, heap },
             (sources) => [tryRules(node, rules, { ...request, sources }, cancelOf(context))] as const,
           );
-          return trial;
+          return dryRun;
         }),
       tryHistory: (request, context) => runPast(request, cancelOf(context), false),
       fill: (request, context) => runPast(request, cancelOf(context), true),
@@ -102,9 +102,9 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
   return rules;
 });
 
-const answerMsMax = 3000;
-const trialMsMax = 8000;
-const trialEventsMax = 1000;
+const responseMsMax = 3000;
+const dryRunMsMax = 8000;
+const dryRunEventsMax = 1000;
 const activityMax = 5000;
 const textLengthMax = 65_536;
 
@@ -119,12 +119,12 @@ function nodesOf({ rpc }: HostNode): string[] {
  * Calls every node that has the service. A node that responds with `not-found` does not have the rule, and does not
  * count as missing.
  */
-async function askAll<T>(
+async function callAll<T>(
   self: HostNode,
-  ask: (options: { node: string; timeoutMs: number }) => Promise<T>,
+  call: (options: { node: string; timeoutMs: number }) => Promise<T>,
 ): Promise<{ answers: T[]; missing: string[] }> {
   const nodes = nodesOf(self);
-  const results = await Promise.allSettled(nodes.map((node) => ask({ node, timeoutMs: answerMsMax })));
+  const results = await Promise.allSettled(nodes.map((node) => call({ node, timeoutMs: responseMsMax })));
   const isMissing = results.map(
     (result) => result.status === 'rejected' && readField(result.reason, 'code') !== 'not-found',
   );
@@ -134,14 +134,14 @@ async function askAll<T>(
   };
 }
 
-function notAnswered(name: string, missing: readonly string[]): ClusterError {
+function noResponseError(name: string, missing: readonly string[]): ClusterError {
   return missing.length === 0
     ? unknownRule(name)
     : new ClusterError('unavailable', `${missing.join(', ')} did not answer, and no other node has the rule ${name}`);
 }
 
 async function listAll(node: HostNode, after: string, limit: number): Promise<RulePage> {
-  const { answers, missing } = await askAll(node, (options) =>
+  const { answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).list({ after, limit, here: true }, options),
   );
   const sums = new Map<string, RuleRow>();
@@ -156,21 +156,21 @@ async function listAll(node: HostNode, after: string, limit: number): Promise<Ru
   return { rules, missing, ...(sums.size > limit ? { next: rules.at(-1)?.name ?? '' } : {}) };
 }
 
-async function gatherInfo(node: HostNode, asked: { readonly name: string; readonly key?: string }): Promise<RuleInfo> {
-  const { answers, missing } = await askAll(node, (options) =>
-    node.rpc.client(ruleContract).info({ ...asked, here: true }, options),
+async function gatherInfo(node: HostNode, query: { readonly name: string; readonly key?: string }): Promise<RuleInfo> {
+  const { answers, missing } = await callAll(node, (options) =>
+    node.rpc.client(ruleContract).info({ ...query, here: true }, options),
   );
-  if (answers.length === 0) throw notAnswered(asked.name, missing);
+  if (answers.length === 0) throw noResponseError(query.name, missing);
   const info = { ...withHint(answers.reduce((sum, one) => addRows(sum, one))), missing };
   const others = answers.filter(({ text }) => text !== info.text).flatMap(({ nodes }) => nodes);
   return others.length === 0 ? info : { ...info, hint: `the rule has another text on ${others.join(', ')}` };
 }
 
 async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
-  const { answers, missing } = await askAll(node, (options) =>
+  const { answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).pause({ name, paused, here: true }, options),
   );
-  if (answers.length === 0) throw notAnswered(name, missing);
+  if (answers.length === 0) throw noResponseError(name, missing);
   return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
 }
 
@@ -212,8 +212,8 @@ function tapAll(self: HostNode, name: string, summary: boolean): Observable<Rule
         subscriber.next(entry);
       }
     };
-    void askAll(self, read).then(({ answers, missing }) =>
-      answers.length > 0 ? subscriber.complete() : subscriber.error(notAnswered(name, missing)),
+    void callAll(self, read).then(({ answers, missing }) =>
+      answers.length > 0 ? subscriber.complete() : subscriber.error(noResponseError(name, missing)),
     );
     return () => abort.abort();
   });
@@ -260,23 +260,23 @@ function* check(node: HostNode, served: ServedRules, sources: readonly RuleSourc
 async function tryRules(
   node: HostNode,
   served: ServedRules,
-  request: TrialRequest & { readonly sources: readonly RuleSource[] },
+  request: DryRunRequest & { readonly sources: readonly RuleSource[] },
   caller: CancelToken,
 ): Promise<TrialResult> {
   const { sources, events, waitMs = 0, answers = {} } = request;
-  if (!Array.isArray(events) || events.length > trialEventsMax) {
-    throw optionError('events', `give a list of at most ${trialEventsMax}`, events);
+  if (!Array.isArray(events) || events.length > dryRunEventsMax) {
+    throw optionError('events', `give a list of at most ${dryRunEventsMax}`, events);
   }
   checkInteger('waitMs', waitMs, 0, 366 * 86_400_000);
-  const devices = readTrialDevices(request.devices);
-  const given = { sources, events: events.map((event) => readTrialEvent(event)), waitMs, answers, devices };
+  const devices = readDryRunDevices(request.devices);
+  const given = { sources, events: events.map((event) => readDryRunEvent(event)), waitMs, answers, devices };
   const { clock } = node.parts;
   const cancel = new CancelSource();
   const activity: RuleActivity[] = [];
-  const cancelTimer = clock.setTimer(later(clock.now(), trialMsMax), () => cancel.cancel());
+  const cancelTimer = clock.setTimer(later(clock.now(), dryRunMsMax), () => cancel.cancel());
   caller.listen(() => cancel.cancel());
   let names: readonly string[] = [];
-  const { faults, rules } = await runTrial({
+  const { faults, rules } = await runDryRun({
     ...given,
     cancel,
     pause: createYield(clock),

@@ -10,15 +10,15 @@ const lengthMax = 16 * 1024 * 1024;
  * columns. Throws `invalid-options`.
  */
 export function readTable(given: string, keyName?: string): ReadonlyMap<string, unknown> {
-  if (given.length > lengthMax) throw refusal(`a table has at most ${lengthMax} characters`);
+  if (given.length > lengthMax) throw tableError(`a table has at most ${lengthMax} characters`);
   // Remove a byte order mark, and the `sep=` line with which Excel may declare the separator.
   const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
   const delimiter = /[,;\t]/.exec(/\S.*/.exec(text)?.[0].replaceAll(/"[^"]*"/g, '') ?? '')?.[0] ?? ',';
   const [names, ...lines] = parseLines(text, delimiter);
-  if (names === undefined) throw refusal('a table begins with the names of its columns, such as product,max');
+  if (names === undefined) throw tableError('a table begins with the names of its columns, such as product,max');
   const twice = names.find((name, index) => name !== '' && names.indexOf(name) < index);
-  if (twice !== undefined) throw refusal(`two columns are called ${JSON.stringify(twice)}`);
-  if (lines.length > rowsMax) throw refusal(`a table has at most ${rowsMax} rows, not ${lines.length}`);
+  if (twice !== undefined) throw tableError(`two columns are called ${JSON.stringify(twice)}`);
+  if (lines.length > rowsMax) throw tableError(`a table has at most ${rowsMax} rows, not ${lines.length}`);
   return linesToRows(
     names,
     lines,
@@ -39,10 +39,10 @@ function linesToRows(
   for (const cells of lines) {
     const key = cells[keyAt] ?? '';
     if (cells.some((cell, index) => cell !== '' && names[index] === '')) {
-      throw refusal('a column has no name; the first line must name all columns');
+      throw tableError('a column has no name; the first line must name all columns');
     }
-    if (key === '') throw refusal(`a row has nothing in the key column ${names[keyAt]}`);
-    if (rows.has(key)) throw refusal(`two rows have ${JSON.stringify(key)} in the key column ${names[keyAt]}`);
+    if (key === '') throw tableError(`a row has nothing in the key column ${names[keyAt]}`);
+    if (rows.has(key)) throw tableError(`two rows have ${JSON.stringify(key)} in the key column ${names[keyAt]}`);
     const values = cells.map((cell, index) => (index === keyAt ? key : cellToValue(cell, delimiter)));
     const row = Object.fromEntries(names.flatMap((name, index) => (name === '' ? [] : [[name, values[index]]])));
     // Not enumerable, so that a rule that publishes the whole row has each column once.
@@ -79,7 +79,7 @@ function parseLines(text: string, delimiter: string): string[][] {
       skip_records_with_empty_values: true,
     });
   } catch (error) {
-    throw refusal(errorText(error));
+    throw tableError(errorText(error));
   }
 }
 
@@ -89,13 +89,13 @@ function parseLines(text: string, delimiter: string): string[][] {
  */
 function cellToValue(cell: string, delimiter: string): unknown {
   if (delimiter === ';' && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell)) {
-    throw refusal(
+    throw tableError(
       `${cell} has two meanings in a table with ";": write ${cell.replace('.', '')} or ${cell.replace('.', ',')}`,
     );
   }
   return cell === '' ? null : textToValue(cell, delimiter === ';' ? cell.replace(',', '.') : cell);
 }
 
-function refusal(why: string): ClusterError {
+function tableError(why: string): ClusterError {
   return new ClusterError('invalid-options', why);
 }

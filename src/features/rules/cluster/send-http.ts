@@ -3,7 +3,7 @@ import { parseJson } from '../../../base/parse-json.js';
 import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import { isTextResponse } from '../../../io/http-client/answer-text.js';
 import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
-import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';
+import type { HttpResponse, HttpRequest } from '../api/rule-services.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';
 
 const client = new HttpClient({ answerBytesMax: 1_048_576 });
@@ -12,15 +12,21 @@ const client = new HttpClient({ answerBytesMax: 1_048_576 });
 export async function sendHttp(
   { method, url, headers, body, tls }: HttpRequest,
   signal: AbortSignal,
-  answers?: TurnBudget,
-): Promise<HttpAnswer> {
+  responseBudget?: TurnBudget,
+): Promise<HttpResponse> {
   try {
-    const answer = await client.request({ ...urlToRequest(url, headers, tls), method, body, signal, answers });
-    const { status, bytes, contentType, retryAfter } = answer;
+    const response = await client.request({
+      ...urlToRequest(url, headers, tls),
+      method,
+      body,
+      signal,
+      answers: responseBudget,
+    });
+    const { status, bytes, contentType, retryAfter } = response;
     const pause = (status === 429 || status === 503) && retryAfter !== undefined && { retryAfter };
     // The body of a failed request goes into an error message, and secrets can be masked only in a string.
     const isBinary = status < 300 && !isTextResponse(bytes, contentType);
-    return { status, body: isBinary ? new Uint8Array(bytes) : readBody(answer), ...pause };
+    return { status, body: isBinary ? new Uint8Array(bytes) : readBody(response), ...pause };
   } catch (error) {
     if (error instanceof ClusterError) throw error;
     const why = findSystemCode(error) ?? errorText(error);

@@ -34,10 +34,14 @@ export async function sendMail(mail: Mail, signal: AbortSignal, onWritten?: () =
   if (sent.rejected.length > 0) throw toPartialFailure(to, sent.rejected, listDeferred(sent));
 }
 
-function toPartialFailure(to: readonly string[], rejected: readonly string[], later: readonly string[]): ClusterError {
-  const lists = { refused: rejected.filter((address) => !later.includes(address)), deferred: later };
+function toPartialFailure(
+  to: readonly string[],
+  rejected: readonly string[],
+  deferred: readonly string[],
+): ClusterError {
+  const lists = { refused: rejected.filter((address) => !deferred.includes(address)), deferred };
   const parts = Object.entries(lists).flatMap(([verb, list]) => (list.length > 0 ? `${verb} ${list.join(', ')}` : []));
-  const keys = new Set(later.map((address) => toComparable(address)));
+  const keys = new Set(deferred.map((address) => toComparable(address)));
   const details = { deferred: to.filter((address) => keys.has(toComparable(address))) };
   return new ClusterError('rejected', `the mail server ${parts.join(', and ')}`, { ran: true, details });
 }
@@ -67,6 +71,6 @@ function readServer(text: string): { readonly host: string; readonly port: numbe
   }
   const { protocol, hostname, port } = new URL(text);
   const secure = protocol === 'smtps:';
-  const usualPort = secure ? 465 : 587;
-  return { host: hostname.replaceAll(/[[\]]/g, ''), port: port === '' ? usualPort : Number(port), secure };
+  const defaultPort = secure ? 465 : 587;
+  return { host: hostname.replaceAll(/[[\]]/g, ''), port: port === '' ? defaultPort : Number(port), secure };
 }

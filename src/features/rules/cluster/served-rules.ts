@@ -183,7 +183,7 @@ export class ServedRules {
     if (lastError === undefined) return row;
     const { timeMs, message, event } = lastError;
     const shown = event === undefined ? {} : { event: `${event.topic} ${valueToText(shorten(event.value))}` };
-    return { ...row, lastError: { timeMs, node, message: cut(message), ...shown } };
+    return { ...row, lastError: { timeMs, node, message: truncate(message), ...shown } };
   }
 
   #compiled(name: string): CompiledRule {
@@ -235,9 +235,9 @@ function shorten(value: unknown): unknown {
   if (value instanceof Uint8Array && value.length <= shownMax) return value;
   const plain = toLoggable(keepFirstParts(value ?? null, shownMax));
   const text = toJson(plain);
-  return text.length <= shownMax ? plain : cut(text);
+  return text.length <= shownMax ? plain : truncate(text);
 }
 
-function cut(text: string): string {
+function truncate(text: string): string {
   return text.length <= shownMax ? text : `${text.slice(0, shownMax).replace(/\p{Surrogate}$/u, '')}…`;
 }

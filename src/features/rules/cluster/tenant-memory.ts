@@ -16,9 +16,9 @@ interface Watch {
   ruleCount: number;
 }
 
-const lookMs = 500;
-const fullText = 'the rules of a tenant have no memory left: raise its ruleMax';
-const idsText =
+const pollIntervalMs = 500;
+const memoryFullMessage = 'the rules of a tenant have no memory left: raise its ruleMax';
+const idsEvictedMessage =
   'the rules of a tenant forget the ids of reports early, so a repeated report can count twice: raise its ruleMax';
 
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
@@ -49,15 +49,15 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   // Reset the counts, because the metrics already include those of the tenant's earlier rules.
   for (const account of quota.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
-  const told = new Map<string, number>();
+  const loggedCounts = new Map<string, number>();
   const warn = (): void => {
     for (const { part, overCount } of quota.accounts) {
-      if (overCount === (told.get(part) ?? 0)) continue;
-      told.set(part, overCount);
-      log.warn(part === 'ids' ? idsText : fullText, { tenant, part });
+      if (overCount === (loggedCounts.get(part) ?? 0)) continue;
+      loggedCounts.set(part, overCount);
+      log.warn(part === 'ids' ? idsEvictedMessage : memoryFullMessage, { tenant, part });
     }
   };
-  const cancelLook = onGrid(parts.clock, lookMs, warn);
+  const cancelPoll = onGrid(parts.clock, pollIntervalMs, warn);
   const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
   const removeCheck = healthOf({ parts }).addCheck(() => [
     ...findStuckTargets(parts.clock, tenant),
@@ -66,7 +66,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   return () => {
     removeCheck();
     unlisten();
-    cancelLook();
+    cancelPoll();
     warn();
     metrics.stop();
   };

@@ -63,7 +63,7 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   };
 }
 
-type LimitRequest = <Answer>(request: LimitedRequest, send: () => Promise<Answer>) => Promise<Answer>;
+type LimitRequest = <Result>(request: LimitedRequest, send: () => Promise<Result>) => Promise<Result>;
 
 /**
  * Wraps the services with the restrictions of a tenant. Receivers pass no `limit`, so that an alarm never waits behind
@@ -79,11 +79,11 @@ export function toTenantServices(
     if (isAllowedOrigin(access.findTenant(tenant)?.allowedOrigins ?? [], url)) return;
     refuse(`reach ${toOrigin(url) ?? 'this address'}, unless the operator adds it to allowedOrigins`);
   };
-  const sendIfAllowed = async <Answer>(
+  const sendIfAllowed = async <Result>(
     url: string,
     wait: Omit<LimitedRequest, 'origin'>,
-    send: () => Promise<Answer>,
-  ): Promise<Answer> => {
+    send: () => Promise<Result>,
+  ): Promise<Result> => {
     checkOrigin(url);
     return limit({ ...wait, origin: toOrigin(url) ?? '' }, async () => {
       // Check again, because the operator may disallow an origin while the request is queued.

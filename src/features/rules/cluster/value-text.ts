@@ -10,7 +10,7 @@ export function valueToText(value: unknown): string {
 }
 
 /** A value up to this heap size can be serialized within a millisecond. */
-const lightBytes = 131_072;
+const smallValueBytes = 131_072;
 
 /**
  * Returns a small value unchanged, and for a large one a copy with only its first `count` items and fields. A short
@@ -33,7 +33,7 @@ export function keepFirstParts(value: unknown, count: number): unknown {
     if (!isPlainObject(part)) return part;
     return Object.fromEntries(take(Object.keys(part), (name) => [name, copy(Reflect.get(part, name))]));
   };
-  return toLiveBytes(value, lightBytes, true) > lightBytes ? copy(value) : value;
+  return toLiveBytes(value, smallValueBytes, true) > smallValueBytes ? copy(value) : value;
 }
 
 function isIterable(value: object): value is Iterable<unknown> {

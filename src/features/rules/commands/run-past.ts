@@ -6,7 +6,7 @@ import { escapeControls } from '../../../base/log-text.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import { faultsToError } from '../rule-fault.js';
+import { combineRuleFileErrors } from '../rule-fault.js';
 import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../trial/past-answers.js';
 import { type fillWire, toTimeout, type tryPastWire } from '../trial/past-wires.js';
 import { readText } from './try-rules.js';
@@ -43,7 +43,7 @@ export async function runPast(
   const more = withoutUndefined({ to, zone, rule, deadlineMs, devices: only.length === 0 ? undefined : only });
   const request = { text: await readText(file), from, ...more };
   const { faults, run } = await work.call(wire, request, toTimeout(request));
-  if (run === undefined) throw faultsToError(Array.from(faults, (fault) => ({ ...fault, file })));
+  if (run === undefined) throw combineRuleFileErrors(Array.from(faults, (error) => ({ ...error, file })));
   work.print(run, runToLines(run, wire.name === 'fill'));
   if (run.reachedMs < run.toMs) {
     const advice = 'give a longer --timeout, or run the rest with a later --from';

@@ -6,18 +6,18 @@ import { parseJson } from '../../../base/parse-json.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { textToBytes } from '../../../base/text.js';
 import { resourceFields } from '../rule-compiler.js';
-import { faultsToError } from '../rule-fault.js';
-import type { RuleActivity, TrialEvent } from '../rule-view.js';
+import { combineRuleFileErrors } from '../rule-fault.js';
+import type { RuleActivity, DryRunEvent } from '../rule-view.js';
 import { createLocalHost } from '../cluster/local-host.js';
-import { runTrial, type TrialEnd } from '../trial/rule-trial.js';
-import { readTrialDevices } from '../trial/trial-devices.js';
-import { readTrialEvent } from '../trial/trial-event.js';
+import { runDryRun, type DryRunOutcome } from '../trial/rule-trial.js';
+import { readDryRunDevices } from '../trial/trial-devices.js';
+import { readDryRunEvent } from '../trial/trial-event.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import type { CommandRuntime } from '../../../host/commands/command.js';
 import { activityToLine, countersToText } from './rule-lines.js';
 
 /** The arguments of `scalebus rule try`. */
-export interface TrialInput {
+export interface DryRunInput {
   readonly file: readonly string[];
   readonly event: readonly string[];
   readonly device: readonly string[];
@@ -32,16 +32,16 @@ export interface TrialInput {
  */
 export async function tryRules(
   work: CommandRuntime,
-  input: TrialInput,
-  language: Parameters<typeof runTrial>[0]['language'],
+  input: DryRunInput,
+  language: Parameters<typeof runDryRun>[0]['language'],
 ): Promise<void> {
   const { terminal, toValue } = work;
   const { file: files, event, replay, waitMs, answers } = input;
   const sources = await Promise.all(
     files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
   );
-  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
-  const end = await runTrial({
+  for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);
+  const end = await runDryRun({
     sources,
     language,
     host: createLocalHost({ clock: terminal.clock, logger: silentLogger }),
@@ -50,7 +50,7 @@ export async function tryRules(
       ...event.map((text) => readEventFlag(text, toValue)),
     ],
     answers: Object.fromEntries(Object.entries(answers).map(([name, text]) => [name, toValue(text)])),
-    devices: readTrialDevices(Object.fromEntries(input.device.map((text) => readDeviceFlag(text, toValue)))),
+    devices: readDryRunDevices(Object.fromEntries(input.device.map((text) => readDeviceFlag(text, toValue)))),
     nowMs: terminal.clock.wallMs(),
     waitMs: waitMs ?? 0,
     cancel: {
@@ -59,7 +59,7 @@ export async function tryRules(
       },
     },
     onActivity: (activity) => printActivity(work, activity),
-    warn: (doubt) => terminal.note(`warning: ${doubt}`),
+    warn: (warning) => terminal.note(`warning: ${warning}`),
   });
   terminal.signal.throwIfAborted();
   if (end.hasPlans && waitMs === undefined) {
@@ -73,8 +73,8 @@ function printActivity({ print }: CommandRuntime, activity: RuleActivity): void 
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
-function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking }: TrialEnd): void {
-  if (faults.length > 0) throw faultsToError(faults);
+function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking }: DryRunOutcome): void {
+  if (faults.length > 0) throw combineRuleFileErrors(faults);
   for (const rule of rules) {
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
     print({ kind: 'rule', ...rule }, [`${rule.name}: ${countersToText(rule.counters)}`, ...hints]);
@@ -90,12 +90,12 @@ function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking 
 }
 
 /** Parses `--event`. The payload of an MQTT client is bytes, so it is bytes in a dry run too. */
-function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): TrialEvent {
+function readEventFlag(text: string, toValue: (text: string | undefined) => unknown): DryRunEvent {
   const [, topic, rest] = /^([^\s{["]\S*)(?:\s+(.*))?$/s.exec(text.trim()) ?? [];
   if (topic === undefined) {
     throw new ClusterError('invalid-options', `--event needs a topic and a value, as in '/room/1 {"t":31}'`);
   }
-  return readTrialEvent({ topic, value: /^\/?mqtt\//.test(topic) ? textToBytes(rest ?? '') : toValue(rest) });
+  return readDryRunEvent({ topic, value: /^\/?mqtt\//.test(topic) ? textToBytes(rest ?? '') : toValue(rest) });
 }
 
 function readDeviceFlag(text: string, toValue: (text: string) => unknown): readonly [string, unknown] {
@@ -107,12 +107,12 @@ function readDeviceFlag(text: string, toValue: (text: string) => unknown): reado
   );
 }
 
-async function readReplay(file: string): Promise<TrialEvent[]> {
+async function readReplay(file: string): Promise<DryRunEvent[]> {
   const text = await readText(file);
   if (text.trim() === '') throw new ClusterError('invalid-options', `${file} has no events`);
   return text.split(/\r\n?|\n/).flatMap((line, index) => {
     try {
-      return line.trim() === '' ? [] : [readTrialEvent(parseJson(line.trim()))];
+      return line.trim() === '' ? [] : [readDryRunEvent(parseJson(line.trim()))];
     } catch (cause) {
       const why = withoutCode(errorText(cause));
       throw new ClusterError(

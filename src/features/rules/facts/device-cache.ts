@@ -20,12 +20,12 @@ import {
 } from './known-device.js';
 
 /** Reads from the device directory. Each promise MUST settle in a bounded time. */
-export interface FactsSource {
+export interface AttributesSource {
   readDevice(name: string): Promise<ReadDevice>;
   readValues(name: string): Promise<readonly LastValue[]>;
 }
 
-export interface DeviceCacheDeps extends FactsSource {
+export interface DeviceCacheDeps extends AttributesSource {
   readonly clock: Clock;
   readonly logger: Logger;
   findBytesMax(): number;
@@ -34,7 +34,7 @@ export interface DeviceCacheDeps extends FactsSource {
 }
 
 /** One rule's reference to a shared cache. */
-export interface FactsLease {
+export interface AttributesLease {
   readonly cache: DeviceCache;
   /** Resolves when the cache is subscribed to all later changes. Never rejects. */
   ready(): Promise<void>;
@@ -56,14 +56,14 @@ interface Entry {
   isOutdated: boolean;
   /** Time at which the read began. */
   readonly readAt: number;
-  /** The cache's `#doubtCount` when the read began. */
+  /** The cache's `#staleGeneration` when the read began. */
   readonly doubtCount: number;
   /** True while the device is in the queue for a background refresh. */
   awaitsRepair: boolean;
 }
 
 /** The changes and reports that arrive for a device while it is being read. */
-interface Reading {
+interface PendingRead {
   changeCount: number;
   values: readonly LastValue[];
 }
@@ -72,18 +72,18 @@ interface Reading {
  * Maximum number of concurrent reads. A connecting fleet brings hundreds of new devices per second, and a busy
  * directory takes half a second to respond.
  */
-const readingsMax = 256;
+const concurrentReadsMax = 256;
 /** A failed read holds its concurrency slot for this long, which limits the call rate during an outage. */
 const failureMs = 100;
 /** Maximum number of reads in a row, so that the events of a device that changes constantly are still evaluated. */
-const readsMax = 3;
+const readAttemptsMax = 3;
 /** An entry becomes stale at this age, because a change notification can be lost undetected. */
-const trustMs = 3_600_000;
+const staleAfterMs = 3_600_000;
 /** How long a stale entry is still served without waiting. It is also served for this long after any failed read. */
 const graceMs = 60_000;
-const repairsMax = 2 ** 20;
+const refreshQueueMax = 2 ** 20;
 const entryBytes = 300;
-const takenMax = 2048;
+const appliedReportsMax = 2048;
 
 /**
  * Caches the attributes of devices for the rules of one owner (the operator or a tenant) on this node, so that an event
@@ -92,12 +92,12 @@ const takenMax = 2048;
  *
  * An entry is in one of these states:
  * - Fresh: `find` returns it.
- * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `trustMs`. `find`
+ * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `staleAfterMs`. `find`
  *   returns it and refreshes it in the background.
  * - Overdue: stale for longer than `graceMs`. It must be read again first, unless the directory is failing.
  * - Outdated: known to have changed. It is never served from the cache.
  *
- * A device has at most one read in flight, and at most `readingsMax` run concurrently. Reports that arrive during a
+ * A device has at most one read in flight, and at most `concurrentReadsMax` run concurrently. Reports that arrive during a
  * read are merged into its result, and a state change repeats the read. Above the size limit, the entries that were
  * read longest ago are evicted.
  */
@@ -110,30 +110,30 @@ export class DeviceCache {
   readonly #deps: DeviceCacheDeps;
   /** The entries by device name, in the order in which they were read. */
   readonly #entries = new Map<string, Entry>();
-  readonly #readings = new Map<string, Reading & { readonly end: Promise<KnownDevice> }>();
+  readonly #pendingReads = new Map<string, PendingRead & { readonly end: Promise<KnownDevice> }>();
   /** Reads that wait for a concurrency slot. Their number is bounded by that of the waiting events. */
-  readonly #turns = new BoundedQueue<() => void>(2 ** 30);
+  readonly #slotWaiters = new BoundedQueue<() => void>(2 ** 30);
   /** Stale devices that have had an event, and are waiting for a background refresh. */
-  readonly #repairs = new BoundedQueue<string>(repairsMax);
+  readonly #refreshQueue = new BoundedQueue<string>(refreshQueueMax);
   /**
    * The time and device of each report that was applied, for deduplication. Every rule passes in the same report, and a
    * tenant controls the number of its rules.
    */
-  #taken = new WeakMap<object, string>();
-  #takenCount = 0;
+  #appliedReports = new WeakMap<object, string>();
+  #appliedCount = 0;
   /** Number of reads that hold a concurrency slot. */
   #runningCount = 0;
   #bytes = 0;
   /** Number of calls of `markStale`. An entry that was read at a lower count is stale. */
-  #doubtCount = 0;
-  /** The value of `#doubtCount` when the last grace period ended. Entries with a lower count are overdue. */
-  #overdueCount = 0;
+  #staleGeneration = 0;
+  /** The value of `#staleGeneration` when the last grace period ended. Entries with a lower count are overdue. */
+  #overdueGeneration = 0;
   /** Start of the current grace period, or `Infinity` if there is none. */
-  #doubtAt = Infinity;
+  #graceStartedAt = Infinity;
   /** Time of the last failed read. */
   #failedAt = -Infinity;
   /** Number of calls of `forgetValues`. The result of a read that overlaps such a call is not cached. */
-  #valuesCount = 0;
+  #valuesGeneration = 0;
   #isClosed = false;
 
   constructor(deps: DeviceCacheDeps) {
@@ -146,9 +146,9 @@ export class DeviceCache {
    */
   find(name: string, needsValues: boolean): KnownDevice | undefined {
     const entry = this.#findUsable(name, needsValues);
-    if (entry === undefined || !this.#isInDoubt(entry)) return entry?.known;
+    if (entry === undefined || !this.#isStale(entry)) return entry?.known;
     if (this.#isOverdue(entry) && !this.#isFailing) return undefined;
-    this.#planRepair(name, entry);
+    this.#queueRefresh(name, entry);
     return entry.known;
   }
 
@@ -158,9 +158,9 @@ export class DeviceCache {
    */
   async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
     for (;;) {
-      const read = (own: string, reading: Reading): Promise<KnownDevice> =>
+      const read = (own: string, reading: PendingRead): Promise<KnownDevice> =>
         Promise.resolve(ready).then(() => this.#readUnlessFailing(own, reading, needsValues));
-      const known = await (this.#readings.get(name)?.end ?? this.#begin(name, read)).catch((error: unknown) => {
+      const known = await (this.#pendingReads.get(name)?.end ?? this.#begin(name, read)).catch((error: unknown) => {
         const entry = this.#findUsable(name, needsValues);
         if (entry === undefined) throw error;
         return entry.known;
@@ -171,7 +171,7 @@ export class DeviceCache {
 
   /** Starts a background read, unless one is in flight or many others are queued. */
   prefetch(name: string, needsValues: boolean): void {
-    if (this.#readings.has(name) || this.#turns.size > 4 * readingsMax) return;
+    if (this.#pendingReads.has(name) || this.#slotWaiters.size > 4 * concurrentReadsMax) return;
     this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
       this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
     });
@@ -183,33 +183,33 @@ export class DeviceCache {
    * therefore causes no read.
    */
   onState(name: string, event: unknown): void {
-    this.#takeState(name, event);
+    this.#applyState(name, event);
     this.changes.tell(name);
   }
 
-  #takeState(name: string, event: unknown): void {
-    const reading = this.#readings.get(name);
+  #applyState(name: string, event: unknown): void {
+    const reading = this.#pendingReads.get(name);
     if (reading !== undefined) reading.changeCount += 1;
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
-    const [place, version] = [toPlace(event), Number(readField(event, 'version'))];
+    const [place, version] = [toConnectionKey(event), Number(readField(event, 'version'))];
     // A known device that is now `unknown` may have been removed, together with its values.
     if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
-    const hasOtherWanted = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
-    entry.isOutdated ||= place === entry.place || hasOtherWanted || !(version > entry.version);
+    const hasDesiredChanged = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
+    entry.isOutdated ||= place === entry.place || hasDesiredChanged || !(version > entry.version);
     [entry.place, entry.version] = [place, version];
   }
 
   /** Merges a report into the latest values. A second call with the same report has no effect. */
   onReport(name: string, report: unknown, order?: ReportOrder): void {
-    const [entry, reading] = [this.#entries.get(name), this.#readings.get(name)];
+    const [entry, reading] = [this.#entries.get(name), this.#pendingReads.get(name)];
     if ((entry?.known.values ?? reading) === undefined) return;
     const timeMs = findReportMs(report, this.#deps.clock.wallMs());
-    if (!hasFields(report) || this.#taken.get(report) === `${timeMs} ${name}`) return;
+    if (!hasFields(report) || this.#appliedReports.get(report) === `${timeMs} ${name}`) return;
     // Replace the weak map regularly, because a large one causes long garbage collection pauses.
-    this.#takenCount += 1;
-    if (this.#takenCount % takenMax === 0) this.#taken = new WeakMap();
-    this.#taken.set(report, `${timeMs} ${name}`);
+    this.#appliedCount += 1;
+    if (this.#appliedCount % appliedReportsMax === 0) this.#appliedReports = new WeakMap();
+    this.#appliedReports.set(report, `${timeMs} ${name}`);
     const values = reportToValues(report, timeMs, order);
     if (reading !== undefined) reading.values = mergeValues(reading.values, values);
     if (entry?.known.values === undefined) return;
@@ -219,13 +219,13 @@ export class DeviceCache {
   /** Marks all entries as stale, because changes may have been missed. */
   markStale(): void {
     this.#endGrace();
-    this.#doubtCount += 1;
-    this.#doubtAt = Math.min(this.#doubtAt, this.#deps.clock.now());
+    this.#staleGeneration += 1;
+    this.#graceStartedAt = Math.min(this.#graceStartedAt, this.#deps.clock.now());
   }
 
   /** Clears the cache, because some reports are no longer subscribed to and their values would become wrong. */
   forgetValues(): void {
-    this.#valuesCount += 1;
+    this.#valuesGeneration += 1;
     this.#clear();
   }
 
@@ -245,25 +245,25 @@ export class DeviceCache {
 
   #isOverdue({ doubtCount, readAt }: Entry): boolean {
     this.#endGrace();
-    return doubtCount < this.#overdueCount || this.#deps.clock.now() - readAt > trustMs + graceMs;
+    return doubtCount < this.#overdueGeneration || this.#deps.clock.now() - readAt > staleAfterMs + graceMs;
   }
 
   #endGrace(): void {
-    if (this.#deps.clock.now() - this.#doubtAt < graceMs) return;
-    [this.#overdueCount, this.#doubtAt] = [this.#doubtCount, Infinity];
+    if (this.#deps.clock.now() - this.#graceStartedAt < graceMs) return;
+    [this.#overdueGeneration, this.#graceStartedAt] = [this.#staleGeneration, Infinity];
   }
 
-  #planRepair(name: string, entry: Entry): void {
-    if (entry.awaitsRepair || this.#repairs.size >= repairsMax) return;
+  #queueRefresh(name: string, entry: Entry): void {
+    if (entry.awaitsRepair || this.#refreshQueue.size >= refreshQueueMax) return;
     entry.awaitsRepair = true;
-    this.#repairs.push(copyText(name));
-    this.#repairSome();
+    this.#refreshQueue.push(copyText(name));
+    this.#startRefreshes();
   }
 
   /** Starts queued refreshes. They use only an eighth of the concurrency, and leave the rest to waiting events. */
-  #repairSome(): void {
-    while (this.#runningCount < readingsMax / 8) {
-      const name = this.#repairs.shift();
+  #startRefreshes(): void {
+    while (this.#runningCount < concurrentReadsMax / 8) {
+      const name = this.#refreshQueue.shift();
       if (name === undefined) return;
       const entry = this.#entries.get(name);
       if (entry?.awaitsRepair !== true) continue;
@@ -272,21 +272,21 @@ export class DeviceCache {
     }
   }
 
-  #isInDoubt({ doubtCount, readAt }: Entry): boolean {
-    return doubtCount !== this.#doubtCount || this.#deps.clock.now() - readAt > trustMs;
+  #isStale({ doubtCount, readAt }: Entry): boolean {
+    return doubtCount !== this.#staleGeneration || this.#deps.clock.now() - readAt > staleAfterMs;
   }
 
-  #begin(given: string, read: (name: string, reading: Reading) => Promise<KnownDevice>): Promise<KnownDevice> {
+  #begin(given: string, read: (name: string, reading: PendingRead) => Promise<KnownDevice>): Promise<KnownDevice> {
     const name = copyText(given);
-    const reading: Reading = { changeCount: 0, values: [] };
-    const end = this.#inTurn(() => read(name, reading)).finally(() => this.#readings.delete(name));
-    this.#readings.set(name, Object.assign(reading, { end }));
+    const reading: PendingRead = { changeCount: 0, values: [] };
+    const end = this.#withSlot(() => read(name, reading)).finally(() => this.#pendingReads.delete(name));
+    this.#pendingReads.set(name, Object.assign(reading, { end }));
     return end;
   }
 
-  async #inTurn(read: () => Promise<KnownDevice>): Promise<KnownDevice> {
-    if (this.#runningCount < readingsMax) this.#runningCount += 1;
-    else await new Promise<void>((resolve) => void this.#turns.push(resolve));
+  async #withSlot(read: () => Promise<KnownDevice>): Promise<KnownDevice> {
+    if (this.#runningCount < concurrentReadsMax) this.#runningCount += 1;
+    else await new Promise<void>((resolve) => void this.#slotWaiters.push(resolve));
     try {
       return await read();
     } catch (error) {
@@ -294,10 +294,10 @@ export class DeviceCache {
       await sleep(this.#deps.clock, failureMs);
       throw error;
     } finally {
-      const next = this.#turns.shift();
+      const next = this.#slotWaiters.shift();
       if (next === undefined) this.#runningCount -= 1;
       else next();
-      this.#repairSome();
+      this.#startRefreshes();
     }
   }
 
@@ -305,30 +305,38 @@ export class DeviceCache {
    * Reads a device, but returns a stale entry while the directory is failing. Events would otherwise wait for one
    * timeout after another during an outage.
    */
-  async #readUnlessFailing(name: string, reading: Reading, needsValues: boolean): Promise<KnownDevice> {
+  async #readUnlessFailing(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
     if (this.#isFailing) await nextTurn(this.#deps.clock);
     const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
-    if (entry?.known.wanted === undefined || !this.#isInDoubt(entry)) return this.#read(name, reading, needsValues);
+    if (entry?.known.wanted === undefined || !this.#isStale(entry)) return this.#read(name, reading, needsValues);
     return entry.known;
   }
 
-  async #read(name: string, reading: Reading, needsValues: boolean): Promise<KnownDevice> {
+  async #read(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
     const deps = this.#deps;
-    const begin = { readAt: deps.clock.now(), doubtCount: this.#doubtCount, awaitsRepair: false };
-    const [before, valuesCount] = [this.#entries.get(name), this.#valuesCount];
+    const begin = { readAt: deps.clock.now(), doubtCount: this.#staleGeneration, awaitsRepair: false };
+    const [before, valuesCount] = [this.#entries.get(name), this.#valuesGeneration];
     const followed = before?.known.values;
-    const mustRead = before === undefined || followed === undefined ? needsValues : this.#isInDoubt(before);
+    const mustRead = before === undefined || followed === undefined ? needsValues : this.#isStale(before);
     const stored = mustRead ? await deps.readValues(name) : undefined;
     for (let reads = 1; ; reads += 1) {
       const { changeCount } = reading;
       const device = await deps.readDevice(name);
       const isOutdated = reading.changeCount !== changeCount;
-      if (isOutdated && reads < readsMax) continue;
+      if (isOutdated && reads < readAttemptsMax) continue;
       const base = stored === undefined ? followed : mergeValues(followed ?? [], stored);
       const known = toKnown(device, base && mergeValues(base, reading.values));
-      if (this.#isClosed || valuesCount !== this.#valuesCount) return known;
-      const wantedVersion = device.wanted?.version;
-      const entry = { ...begin, known, bytes: 0, place: toPlace(device), version: 0, wantedVersion, isOutdated };
+      if (this.#isClosed || valuesCount !== this.#valuesGeneration) return known;
+      const desiredVersion = device.wanted?.version;
+      const entry = {
+        ...begin,
+        known,
+        bytes: 0,
+        place: toConnectionKey(device),
+        version: 0,
+        wantedVersion: desiredVersion,
+        isOutdated,
+      };
       this.#delete(name);
       this.#entries.set(name, entry);
       this.#change(name, entry, known);
@@ -365,6 +373,6 @@ export class DeviceCache {
   }
 }
 
-function toPlace(status: unknown): string {
+function toConnectionKey(status: unknown): string {
   return `${String(readField(status, 'state'))} ${String(readField(status, 'node'))}`;
 }

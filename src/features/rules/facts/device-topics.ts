@@ -7,7 +7,7 @@ import { deviceTopic } from '../../devices/api/device-topic.js';
 import { findReportPattern, reportEnd } from './fact-names.js';
 
 /** A device, as it is named in the events of a rule. */
-export interface SeenDevice {
+export interface VisibleDevice {
   /** The common prefix of all topics of the device. */
   readonly root: string;
   readonly product: string;
@@ -15,11 +15,11 @@ export interface SeenDevice {
 }
 
 /** The inverse of `findTopicDevice`. Returns `undefined` for a device that the rules of this tenant cannot see. */
-export function findSeenDevice(
+export function findVisibleDevice(
   { parts }: Pick<HostNode, 'parts'>,
   tenant: string | undefined,
   { device, edge }: Pick<DeviceInfo, 'device' | 'edge'>,
-): SeenDevice | undefined {
+): VisibleDevice | undefined {
   if (tenant !== undefined && findTenant(device) !== tenant) return undefined;
   const ref = nameToRef(device);
   const prefix = edge === undefined ? '' : (parts.access.prefixOf?.(edge) ?? '');

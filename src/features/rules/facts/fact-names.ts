@@ -5,7 +5,7 @@ import { findName } from '../../devices/api/device-names.js';
 import type { RuleMessage } from '../api.js';
 
 /** The device attributes that expressions can read, with their types for the expression compiler. */
-export const factTypes: Readonly<Record<string, string>> = {
+export const attributeTypes: Readonly<Record<string, string>> = {
   labels: 'map<string, string>',
   settings: 'dyn',
   wanted: 'dyn',
@@ -58,7 +58,7 @@ export function findReportPattern({ segments: given }: TopicPattern): string | u
 export const reportEnd = '/message/property/report';
 
 /** True if a message has all of these device attributes. */
-export function hasFacts({ facts }: RuleMessage, names: readonly string[]): boolean {
+export function hasAttributes({ facts }: RuleMessage, names: readonly string[]): boolean {
   for (const name of names) if (facts?.[name] === undefined) return false;
   return true;
 }

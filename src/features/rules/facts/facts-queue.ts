@@ -12,7 +12,7 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { KnownDevice } from './known-device.js';
 
-export interface FactsQueueDeps {
+export interface AttributesQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
   /** The tenant's memory account for waiting events. */
@@ -34,7 +34,7 @@ export interface QueueItem {
   run(known: KnownDevice): void | Promise<void>;
 }
 
-interface Waiting {
+interface QueuedItem {
   readonly item: QueueItem;
   readonly untilMs: number;
   readonly end: Pending | undefined;
@@ -42,7 +42,7 @@ interface Waiting {
 
 interface DeviceQueue {
   readonly device: string;
-  readonly items: BoundedQueue<Waiting>;
+  readonly items: BoundedQueue<QueuedItem>;
 }
 
 /** Maximum wait of an awaited item. A device resends its report after this time, so a longer wait is useless. */
@@ -77,15 +77,15 @@ const deviceBytes = 2000;
  * The queued bytes count against the tenant's quota, or else against the limit that is shared with the node's
  * `OperatorQueue`s.
  */
-export class FactsQueue {
-  readonly #deps: FactsQueueDeps;
+export class AttributesQueue {
+  readonly #deps: AttributesQueueDeps;
   readonly #turn: NodeTurn;
   readonly #queues = new Map<string, DeviceQueue>();
   /** The queues whose first item can run. */
   readonly #ready = new Set<DeviceQueue>();
-  #isRetryPlanned = false;
+  #isRetryScheduled = false;
 
-  constructor(deps: FactsQueueDeps) {
+  constructor(deps: AttributesQueueDeps) {
     this.#deps = deps;
     this.#turn = NodeTurn.of(deps.clock);
   }
@@ -111,11 +111,11 @@ export class FactsQueue {
     this.#count(item.bytes);
     if (refusal !== undefined) {
       monitor.report(refusal);
-      this.#giveUp(waiting, refusal);
+      this.#dropItem(waiting, refusal);
       return end?.promise;
     }
     const known = this.#queues.get(device);
-    const queue = known ?? { device, items: new BoundedQueue<Waiting>(2 ** 30) };
+    const queue = known ?? { device, items: new BoundedQueue<QueuedItem>(2 ** 30) };
     queue.items.push(waiting);
     if (known !== undefined) return end?.promise;
     this.#queues.set(device, queue);
@@ -129,7 +129,7 @@ export class FactsQueue {
     if (this.isEmpty) return;
     const error = new ClusterError('stopped', 'the rule has stopped or changed before it took the event');
     for (const { items } of this.#queues.values()) {
-      for (let next = items.shift(); next !== undefined; next = items.shift()) this.#giveUp(next, error);
+      for (let next = items.shift(); next !== undefined; next = items.shift()) this.#dropItem(next, error);
       this.#count(-deviceBytes);
     }
     this.#queues.clear();
@@ -157,7 +157,7 @@ export class FactsQueue {
     } else if (first.item.known === undefined) void this.#load(queue, failures);
     else {
       this.#ready.add(queue);
-      this.#plan();
+      this.#schedule();
     }
   }
 
@@ -183,18 +183,18 @@ export class FactsQueue {
       const waiting = items.shift();
       if (waiting === undefined) return;
       if (waiting.untilMs > nowMs) items.push(waiting);
-      else this.#giveUp(waiting, error);
+      else this.#dropItem(waiting, error);
     }
   }
 
-  #plan(): void {
-    if (this.#ready.size === 0 || this.#isRetryPlanned) return;
+  #schedule(): void {
+    if (this.#ready.size === 0 || this.#isRetryScheduled) return;
     if (!this.#deps.isFull()) return this.#turn.plan(this.#runSome);
     const { clock } = this.#deps;
-    this.#isRetryPlanned = true;
+    this.#isRetryScheduled = true;
     return void clock.setTimer(after(clock.now(), fullRetryMs), () => {
-      this.#isRetryPlanned = false;
-      this.#plan();
+      this.#isRetryScheduled = false;
+      this.#schedule();
     });
   }
 
@@ -210,16 +210,16 @@ export class FactsQueue {
       left -= 1;
       if (left === 0 || this.#turn.stepsLeft === 0) break;
     }
-    this.#plan();
+    this.#schedule();
   };
 
-  #run({ item, end }: Waiting, known: KnownDevice): void {
+  #run({ item, end }: QueuedItem, known: KnownDevice): void {
     this.#count(-item.bytes);
     const run = async (): Promise<void> => item.run(known);
     run().then(end?.resolve, end?.reject ?? ((error: unknown) => this.#deps.monitor.report(error)));
   }
 
-  #giveUp({ item, end }: Waiting, error: ClusterError): void {
+  #dropItem({ item, end }: QueuedItem, error: ClusterError): void {
     this.#count(-item.bytes);
     if (end === undefined) this.#deps.monitor.lost(1, withoutCode(error.message));
     else end.reject(error);

@@ -46,7 +46,7 @@ const none: Readonly<Record<string, never>> = Object.freeze({});
  */
 export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
   const { labels = none, settings, isWantedUnknown, model } = device;
-  const wanted = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
+  const desired = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
   const typed = Object.entries(settings ?? {}).map(
     ([name, value]) =>
       [
@@ -54,7 +54,7 @@ export function toKnown(device: ReadDevice, values: KnownDevice['values']): Know
         typeof value === 'string' && model?.settings?.[name]?.type !== 'text' ? textToValue(value) : value,
       ] as const,
   );
-  return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted, values };
+  return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted: desired, values };
 }
 
 /** Returns an upper bound for the heap size of a snapshot. */
@@ -90,16 +90,16 @@ export function mergeValues(older: readonly LastValue[], newer: readonly LastVal
  * Returns the named attributes for a message. In `latest`, the values of the message's own report take precedence over
  * those of newer reports.
  */
-export function toFacts(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
-  const facts: Record<string, unknown> = {};
+export function toAttributes(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
+  const attributes: Record<string, unknown> = {};
   for (const name of names) {
-    if (name === 'labels' || name === 'settings' || name === 'wanted') facts[name] = known[name];
+    if (name === 'labels' || name === 'settings' || name === 'wanted') attributes[name] = known[name];
     else if (known.values !== undefined) {
       const own = topic.endsWith(reportEnd) ? reportToValues(value, Number.MAX_SAFE_INTEGER) : [];
       // Sort by name instead of time, so that equal values produce an identical record.
       const all = mergeValues(known.values, own).toSorted(([one], [other]) => (one < other ? -1 : 1));
-      facts[name] = Object.fromEntries(all.map(([property, , last]) => [property, last]));
+      attributes[name] = Object.fromEntries(all.map(([property, , last]) => [property, last]));
     }
   }
-  return facts;
+  return attributes;
 }

@@ -1,29 +1,29 @@
 import type { TopicPattern } from '../../../base/topic.js';
 import type { ReportError, SourcePosition } from '../../../expression/api.js';
 import type { OfferedAttributes } from '../../../expression/expression-compiler.js';
-import { factTypes, findReportPattern } from './fact-names.js';
+import { attributeTypes, findReportPattern } from './fact-names.js';
 
 /** The device attributes that a rule reads. */
-export interface FactsPlan {
+export interface AttributesPlan {
   /** The names of the attributes. Empty if the rule reads none. */
   readonly names: readonly string[];
   /** The topic patterns for the reports of the rule's devices. */
   readonly reports: readonly string[];
 }
 
-const noFacts: FactsPlan = { names: [], reports: [] };
+const noAttributes: AttributesPlan = { names: [], reports: [] };
 
 /** Collects the device attributes that the expressions of one rule use. */
-export class FactsReader implements OfferedAttributes {
-  readonly types = factTypes;
+export class AttributesReader implements OfferedAttributes {
+  readonly types = attributeTypes;
   readonly used: Map<string, SourcePosition> = new Map();
 
   /**
    * Call it after all expressions have been compiled. A name in `stepNames` is an error if it is also used as an
    * attribute, because the step's result would shadow it.
    */
-  finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportError): FactsPlan {
-    if (this.used.size === 0) return noFacts;
+  finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportError): AttributesPlan {
+    if (this.used.size === 0) return noAttributes;
     const reports = patterns.map((pattern) => findReportPattern(pattern));
     const hasDevices = reports.length > 0 && !reports.includes(undefined);
     for (const [name, place] of this.used) {

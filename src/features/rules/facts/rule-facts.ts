@@ -17,15 +17,15 @@ import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
-import type { FactsLease } from './device-cache.js';
-import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
-import { FactsQueue } from './facts-queue.js';
-import { type KnownDevice, toFacts } from './known-device.js';
+import type { AttributesLease } from './device-cache.js';
+import { findTopicDevice, hasAttributes, reportEnd } from './fact-names.js';
+import { AttributesQueue } from './facts-queue.js';
+import { type KnownDevice, toAttributes } from './known-device.js';
 
-export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
+export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
   readonly quota: TenantQuota | undefined;
-  readonly lease: FactsLease;
+  readonly lease: AttributesLease;
   /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
 }
@@ -44,17 +44,17 @@ type Next<Message> = (message: Message) => void | Promise<void>;
  * Attributes are added later only to events and outputs that an earlier version of the rule has accepted.
  *
  * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
- * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in a `FactsQueue`, which preserves the
+ * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in a `AttributesQueue`, which preserves the
  * order per device. Attributes that a message already has are never overwritten. If the rule reads `latest`, this class
  * also subscribes to the reports of its devices to keep the cached values current.
  */
-export class RuleFacts {
-  readonly #deps: RuleFactsDeps;
+export class RuleAttributes {
+  readonly #deps: RuleAttributesDeps;
   // The queues of stages 1, 3 and 9 in the comment of `RunningRule`. With a single queue, an event in a later stage
   // would wait behind newer events.
-  readonly #newEvents: FactsQueue;
-  readonly #takenEvents: FactsQueue;
-  readonly #outputs: FactsQueue;
+  readonly #newEvents: AttributesQueue;
+  readonly #takenEvents: AttributesQueue;
+  readonly #outputs: AttributesQueue;
   #name = '';
   /** The attributes that the current version reads. */
   #names: readonly string[] = [];
@@ -69,12 +69,12 @@ export class RuleFacts {
    */
   #ready: Promise<unknown> = Promise.resolve();
 
-  constructor(deps: RuleFactsDeps) {
+  constructor(deps: RuleAttributesDeps) {
     this.#deps = deps;
     const load = (device: string): Promise<KnownDevice> => this.#load(device);
-    const create = (isFull: () => boolean): FactsQueue =>
-      new FactsQueue({ ...deps, account: deps.quota?.events, load, isFull });
-    this.#newEvents = create(() => deps.isFull() || this.#lacksSteps());
+    const create = (isFull: () => boolean): AttributesQueue =>
+      new AttributesQueue({ ...deps, account: deps.quota?.events, load, isFull });
+    this.#newEvents = create(() => deps.isFull() || this.#isOutOfSteps());
     this.#takenEvents = create(() => deps.isFull());
     this.#outputs = create(() => false);
   }
@@ -114,7 +114,7 @@ export class RuleFacts {
   /** Like `admit`, for an event that has been queued in the rule, possibly since an earlier version. */
   complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const queue = this.#takenEvents;
-    if (queue.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
+    if (queue.isEmpty && hasAttributes(event, this.#names)) return take(event, id, isOwn);
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
     return this.#pass(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
@@ -128,10 +128,10 @@ export class RuleFacts {
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;
     const queue = this.#takenEvents;
-    const device = queue.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
+    const device = queue.isEmpty && hasAttributes(event, this.#names) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
     const known = this.#find(device);
-    if (!queue.has(device) && hasFacts(event, this.#names)) return event;
+    if (!queue.has(device) && hasAttributes(event, this.#names)) return event;
     if (!queue.has(device) && known !== undefined) return this.#attach(event, known);
     if (id === undefined) void this.#pass(queue, event, false, (one) => keyed.take(taken.key, one));
     else void this.#ready.then(() => this.#deps.lease.cache.prefetch(device, this.#needsValues));
@@ -144,7 +144,7 @@ export class RuleFacts {
    */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
     const queue = this.#outputs;
-    if (queue.isEmpty && hasFacts(output, this.#names)) return run(output);
+    if (queue.isEmpty && hasAttributes(output, this.#names)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
     const running =
       device === undefined ? run(output) : this.#passAs(device, queue, { message: output, isAwaited: true }, run);
@@ -190,16 +190,16 @@ export class RuleFacts {
 
   #find(device: string): KnownDevice | undefined {
     const known = this.#deps.lease.cache.find(device, this.#needsValues);
-    return known === undefined || this.#lacksWanted(known) ? undefined : known;
+    return known === undefined || this.#isDesiredMissing(known) ? undefined : known;
   }
 
   async #load(device: string): Promise<KnownDevice> {
     const known = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
-    if (this.#lacksWanted(known)) throw new ClusterError('unavailable', 'its desired values are out of reach');
+    if (this.#isDesiredMissing(known)) throw new ClusterError('unavailable', 'its desired values are out of reach');
     return known;
   }
 
-  #lacksWanted({ wanted }: KnownDevice): boolean {
+  #isDesiredMissing({ wanted }: KnownDevice): boolean {
     return wanted === undefined && this.#names.includes('wanted');
   }
 
@@ -208,7 +208,7 @@ export class RuleFacts {
   }
 
   #pass<Message extends RuleMessage>(
-    queue: FactsQueue,
+    queue: AttributesQueue,
     message: Message,
     isAwaited: boolean,
     next: Next<Message>,
@@ -224,29 +224,29 @@ export class RuleFacts {
 
   #passAs<Message extends RuleMessage>(
     device: string,
-    queue: FactsQueue,
+    queue: AttributesQueue,
     { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
     next: Next<Message>,
   ): Promise<void> | undefined {
-    const isComplete = hasFacts(message, this.#names);
+    const isComplete = hasAttributes(message, this.#names);
     if (isComplete && !queue.has(device)) return next(message) ?? undefined;
     const known = this.#find(device);
-    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#lacksSteps());
+    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isOutOfSteps());
     if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
     return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
   }
 
   /** True if the tenant's budget is too low to pay for joining the latest values to an event. */
-  #lacksSteps(): boolean {
+  #isOutOfSteps(): boolean {
     return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
   }
 
   #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
-    if (this.#needsValues && !this.#lacksSteps()) {
+    if (this.#needsValues && !this.#isOutOfSteps()) {
       this.#deps.quota?.budget.take(Math.min(latestStepsMax, toHeapBytes(known.values) / latestBytesPerStep));
     }
-    return { ...message, facts: Object.assign(toFacts(known, this.#names, message), message.facts) };
+    return { ...message, facts: Object.assign(toAttributes(known, this.#names, message), message.facts) };
   }
 
   #onReport(device: string | undefined, report: RuleMessage): void {
@@ -264,8 +264,8 @@ export class RuleFacts {
       this.#followed = patterns.join('\n');
       this.#reports?.stop();
       if (this.#reports !== undefined) lease.cache.forgetValues();
-      const doubt = (): void => lease.cache.markStale();
-      const options = { id: `rule ${this.#name} reports`, onGap: doubt, onDropped: doubt };
+      const markStale = (): void => lease.cache.markStale();
+      const options = { id: `rule ${this.#name} reports`, onGap: markStale, onDropped: markStale };
       const take = (event: BusEvent): void => this.#onReport(this.#findDevice(event), event);
       this.#reports = patterns.length === 0 ? undefined : bus.subscribe(patterns, take, options);
     }

@@ -12,8 +12,8 @@ import { unitToText } from '../../devices/api/unit-text.js';
 import { findStateText, readingToText } from '../api/alarm-value.js';
 import type { AlarmReading } from '../api/rule-state.js';
 import { findTopicDevice } from '../facts/fact-names.js';
-import type { AlarmPlan, Raise } from '../machine/rule-plan.js';
-import { cutText } from '../receivers/alarm-text.js';
+import type { AlarmPlan, RaiseContext } from '../machine/rule-plan.js';
+import { truncateUtf8 } from '../receivers/alarm-text.js';
 import { findChild, pairsOf, textOf } from './yaml-nodes.js';
 
 /** Where the values of an alarm's conditions come from. */
@@ -26,7 +26,7 @@ export interface AlarmSources {
 }
 
 /** The parts of a rule from which the reason of an alarm is generated. */
-interface Explained extends AlarmSources, Pick<AlarmPlan, 'times'> {
+interface ExplainInput extends AlarmSources, Pick<AlarmPlan, 'times'> {
   /** Source of the `raise` condition. Empty for an alarm with `silent`. */
   readonly raise: string;
   readonly patterns: readonly string[];
@@ -62,7 +62,7 @@ const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
  * Creates the function that explains why an alarm was raised. The condition is parsed at the first raise, when it is
  * known to be valid.
  */
-export function createExplain(rule: Explained): AlarmPlan['explain'] {
+export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
   const { raise, roots, times, expressions } = rule;
   const [findOrigin, findFields] = [createFindOrigin(rule), createFindFields(rule.patterns)];
   const often = times === undefined ? '' : `, ${times.count} times in ${toWords(times.withinMs)}`;
@@ -85,7 +85,7 @@ export function createExplain(rule: Explained): AlarmPlan['explain'] {
   };
 }
 
-function createFindOrigin({ aggregates, total, expressions }: Explained): (path: readonly string[]) => Origin {
+function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (path: readonly string[]) => Origin {
   const totals = new Map(
     pairsOf(findChild(total, 'properties')).flatMap(([name, result]) =>
       pairsOf(result).map(([kind, node]) => [name, kind === 'count' ? undefined : textOf(node).split('.')] as const),
@@ -125,7 +125,7 @@ function findProperty([root, ...names]: readonly string[]): readonly string[] | 
  * Finds the property models for a raised alarm. A window or a total has no device topic, so the product comes from the
  * patterns if they all name the same one.
  */
-function createFindFields(patterns: readonly string[]): (raised: Raise) => Fields {
+function createFindFields(patterns: readonly string[]): (raised: RaiseContext) => Fields {
   const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));
   const [only] = products.size === 1 ? products : [];
   return ({ rule, message, findModel }) => {
@@ -167,7 +167,7 @@ function toClause({ name, value, unit }: AlarmReading, bound: ConditionValue['bo
 }
 
 function shorten(text: string): string {
-  return cutText(text, wordBytesMax);
+  return truncateUtf8(text, wordBytesMax);
 }
 
 /** Formats a duration with `min` for minutes, because next to a measured value `15m` would be read as metres. */

@@ -21,7 +21,7 @@ import { TemplateCompiler } from '../../../expression/template-compiler.js';
 import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
 import { FieldMap } from './field-map.js';
 import type { HeapShare, RuleWeight } from './rule-weight.js';
-import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
+import { describe, positionIn, positionOfTag } from './yaml-nodes.js';
 
 /** How the secrets of one rule file are resolved, and the limits that apply to its rules. */
 export interface SecretSource {
@@ -53,7 +53,7 @@ export interface FieldScope {
 }
 
 /** The location of a field. If `node` is undefined, the field is missing, and reading it reports that. */
-interface Spot {
+interface FieldLocation {
   readonly node: ParsedNode | undefined;
   readonly offset: number;
   /** The name of the field in error messages. */
@@ -75,19 +75,19 @@ export type FileMap<S extends Shape> = FieldMap<S, FileField>;
  */
 export class FileField implements RuleField {
   readonly scope: FieldScope;
-  readonly #spot: Spot;
+  readonly #location: FieldLocation;
 
-  constructor(scope: FieldScope, spot: Spot) {
+  constructor(scope: FieldScope, location: FieldLocation) {
     this.scope = scope;
-    this.#spot = spot;
+    this.#location = location;
   }
 
   get node(): ParsedNode | undefined {
-    return this.#spot.node;
+    return this.#location.node;
   }
 
   get name(): string {
-    return this.#spot.name;
+    return this.#location.name;
   }
 
   get isMap(): boolean {
@@ -137,13 +137,13 @@ export class FileField implements RuleField {
     return new FieldMap(
       group.shape,
       (name) => found.get(name),
-      (name) => new FileField(missing, { ...this.#spot, node: undefined, name }),
+      (name) => new FileField(missing, { ...this.#location, node: undefined, name }),
     );
   }
 
   /** Returns this field in a modified scope. */
   with(change: Partial<FieldScope>): FileField {
-    return new FileField({ ...this.scope, ...change }, this.#spot);
+    return new FileField({ ...this.scope, ...change }, this.#location);
   }
 
   /**
@@ -153,13 +153,13 @@ export class FileField implements RuleField {
   placed(what: string, takesFile = false): SourceText | undefined {
     const { node, scope } = this;
     if (node?.tag === '!file' && !takesFile) {
-      scope.report(placeOfTag(scope.document, node), '!file only for a table or a secret', 'the YAML tag !file');
+      scope.report(positionOfTag(scope.document, node), '!file only for a table or a secret', 'the YAML tag !file');
       return undefined;
     }
     const text =
       isScalar(node) && node.value !== null ? (typeof node.value === 'string' ? node.value : node.source) : '';
     if (node !== undefined && text.trim() !== '') {
-      return { text, place: (offset) => placeIn(scope.document, node, text, offset) };
+      return { text, place: (offset) => positionIn(scope.document, node, text, offset) };
     }
     this.refuse(what, describe(node));
     return undefined;
@@ -257,7 +257,7 @@ export class FileField implements RuleField {
   }
 
   get #place(): SourcePosition {
-    return this.scope.document.placeAt(this.#spot.offset);
+    return this.scope.document.placeAt(this.#location.offset);
   }
 
   #child(node: ParsedNode, name = '', needsUnit = false): FileField {
@@ -266,24 +266,24 @@ export class FileField implements RuleField {
 
   #readLeaf(declared: Field, given: string): unknown {
     const { form } = declared;
-    const { node, needsUnit = false } = this.#spot;
+    const { node, needsUnit = false } = this.#location;
     const what = form.kind === 'duration' && node !== undefined ? `${given} (${describeTimes(form)})` : given;
     if (this.placed(what) !== undefined && isScalar(node)) {
-      const faults: FieldError[] = [];
+      const errors: FieldError[] = [];
       const options = { from: 'file' } as const;
       const value = readValue(declared, {
         value: node.value,
         typed: node.source,
         path: [],
         options,
-        faults,
+        faults: errors,
         needsUnit,
       });
-      if (faults.length === 0) return value;
+      if (errors.length === 0) return value;
       this.refuse(what, describe(node));
     }
     if (form.kind === 'choice') return form.words[0];
-    return form.kind === 'boolean' ? false : form.kind === 'duration' ? standInMs : 1;
+    return form.kind === 'boolean' ? false : form.kind === 'duration' ? placeholderMs : 1;
   }
 
   #compile<T>(what: string, compile: (text: SourceText) => T | undefined): T | undefined {
@@ -374,7 +374,7 @@ const bytesPerName = 200;
 const depthMax = 16;
 
 /** Placeholder for an invalid duration. Every field accepts it, so that it causes no follow-up errors. */
-const standInMs = 60_000;
+const placeholderMs = 60_000;
 
 /** The keywords and type names of the expression language. */
 const reservedNames =

@@ -12,7 +12,7 @@ const bytesPerCharacter = 45;
  * Defers the compilation of a rule's expressions, so that a large rule does not block the event loop. The first slice
  * is compiled immediately and the rest in `finish`, all in source order.
  */
-export class LaterExpressions implements CompileLater {
+export class DeferredExpressions implements CompileLater {
   readonly #waiting: { readonly length: number; readonly run: () => unknown }[] = [];
   #length = 0;
   #isFinished = false;

@@ -7,7 +7,7 @@ import { findMissingField, tryEvaluate, type UnknownIf } from '../../../expressi
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
-import type { LaterExpressions } from './later-expressions.js';
+import type { DeferredExpressions } from './later-expressions.js';
 import { readAlarm } from './read-alarm.js';
 import { type JoinPlan, readJoins, toKey } from './read-joins.js';
 import { readSchedule, readTimeZone, toEventTime } from './read-times.js';
@@ -76,9 +76,9 @@ export class PlanReader {
    * The settings that determine what the stored state means. Their hash is the plan's `shape`, and the state is reset
    * when it changes.
    */
-  readonly #meaning: unknown[] = [];
+  readonly #shapeParts: unknown[] = [];
   /** True if the rule has any of `stateFields`, so that its expressions have `stateNames`. */
-  readonly #hasNames: boolean;
+  readonly #hasStateFields: boolean;
   /**
    * The names used by the expressions up to `aggregate`. For an alarm without a window, the names used by all
    * expressions before the actions.
@@ -86,16 +86,16 @@ export class PlanReader {
   #usedEarly: readonly string[] = [];
   #isWhereFirst = false;
   #aggregates: ReturnType<typeof readAggregates> = [];
-  readonly #later: LaterExpressions;
+  readonly #deferred: DeferredExpressions;
 
-  constructor(given: RuleMap, expressions: ExpressionCompiler, later: LaterExpressions) {
-    this.#later = later;
+  constructor(given: RuleMap, expressions: ExpressionCompiler, deferred: DeferredExpressions) {
+    this.#deferred = deferred;
     this.#expressions = expressions;
     const fields = given.map((field) => field.with({ expressions: this.#expressions }));
     const find = fields.optional;
     this.#fields = fields;
     this.#find = find;
-    this.#hasNames = stateFields.some((name) => find(name) !== undefined);
+    this.#hasStateFields = stateFields.some((name) => find(name) !== undefined);
     this.#checkCombination();
     ifGiven(find('total'), () =>
       fields.refuse(['at', 'each', 'time', 'everyMs'], 'a total with its own byLabel and every', 'beside total'),
@@ -104,28 +104,28 @@ export class PlanReader {
     this.#each = ifGiven(fields.get('each'), toKey);
     this.#textOf('time');
     const time = ifGiven(fields.get('time'), toEventTime);
-    if (this.#hasNames) this.#addStateNames(eachText);
+    if (this.#hasStateFields) this.#addStateNames(eachText);
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
     const where = fields.get('where');
-    later.afterEarlier(() => {
-      this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
+    deferred.afterEarlier(() => {
+      this.#isWhereFirst = !this.#hasStateFields && [...expressions.used].every((name) => builtInNames.includes(name));
     });
     const nextAt = this.#readAt();
-    ifGiven(find('total'), ({ node }) => this.#meaning.push(textOf(findChild(node, 'byLabel'))));
+    ifGiven(find('total'), ({ node }) => this.#shapeParts.push(textOf(findChild(node, 'byLabel'))));
     const window = ifGiven(find('window'), (field) => this.#readWindow(field));
     const alarm = ifGiven(find('alarm'), (field) => this.#readAlarm(field));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
-      ...judgeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
+      ...analyzeKeys(given, canBeUndone(alarm, time ?? window ?? find('total'))),
       isOfDevices: itemsOf(find('from')?.node).some((node) =>
         /(?:^|\/)(?:device|device-state|mqtt)\//.test(textOf(node)),
       ),
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
       ...this.#planWhere(where, alarm),
-      isMissingProperty: toLacksProperty(
+      isMissingProperty: toIsPropertyMissing(
         this.eventExpressions,
         ifGiven(where, () => this.#whereText),
       ),
@@ -154,7 +154,7 @@ export class PlanReader {
       Object.values(keeps).includes(true) ||
       joins.some(({ kind }) => kind === 'latest');
     const showsCauseValue = readsValue || this.#expressions.used.has('value');
-    const shape = hashText(JSON.stringify(this.#meaning)) >>> 0;
+    const shape = hashText(JSON.stringify(this.#shapeParts)) >>> 0;
     const plan = {
       ...this.#plan,
       alarm: alarm && { ...alarm, escalateMs },
@@ -204,13 +204,13 @@ export class PlanReader {
   #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;
     const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), unknownIf);
-    const lacks = this.#aggregates.flatMap(({ text }) =>
+    const missingFinders = this.#aggregates.flatMap(({ text }) =>
       text === '' ? [] : expressions.toMissingFieldFinder(text, false, unknownIf),
     );
-    if (lacks.length === 0) return passes;
+    if (missingFinders.length === 0) return passes;
     return (message) => {
       const holds = passes === undefined || passes(message);
-      return holds === true && lacks.some((one) => one(message) !== undefined) ? undefined : holds;
+      return holds === true && missingFinders.some((one) => one(message) !== undefined) ? undefined : holds;
     };
   }
 
@@ -229,7 +229,8 @@ export class PlanReader {
 
   #findKeeps(): RulePlan['keeps'] {
     const { used } = this.#expressions;
-    const isUsed = (name: string): boolean => this.#hasNames && (used.has(name) || this.#usedEarly.includes(name));
+    const isUsed = (name: string): boolean =>
+      this.#hasStateFields && (used.has(name) || this.#usedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
     const known = new Set(['key', 'nowMs', 'published', keyCapture]);
     const ofEvent = [...this.eventExpressions.names, ...this.#expressions.usedAttributes];
@@ -239,7 +240,7 @@ export class PlanReader {
 
   #checkCombination(): void {
     const find = this.#find;
-    for (const [name, needed, example] of needs) {
+    for (const [name, needed, example] of fieldDependencies) {
       if (needed.every((one) => find(one) === undefined)) {
         find(name)?.refuse(`${name} together with ${example}`, 'it alone');
       }
@@ -272,7 +273,7 @@ export class PlanReader {
     const aggregates = readAggregates(this.#find('aggregate'));
     this.#aggregates = aggregates;
     // The names of aggregates are omitted, because renaming one does not change the stored state.
-    this.#meaning.push(
+    this.#shapeParts.push(
       meaning,
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
     );
@@ -283,7 +284,7 @@ export class PlanReader {
 
   #endEarlyNames(): void {
     const { used } = this.#expressions;
-    this.#later.afterEarlier(() => {
+    this.#deferred.afterEarlier(() => {
       this.#usedEarly = [...used];
       used.clear();
     });
@@ -294,13 +295,13 @@ export class PlanReader {
     if (field === undefined) return undefined;
     const timeZone = readTimeZone(this.#find('timeZone'));
     const text = field.read(ruleFields.shape.at);
-    this.#meaning.push(text.trim().split(/\s+/), timeZone);
+    this.#shapeParts.push(text.trim().split(/\s+/), timeZone);
     return text === '' ? undefined : readSchedule(field, timeZone);
   }
 
   #textOf(name: 'each' | 'time'): string {
     const text = this.#find(name)?.literal(expectedOf(ruleFields.shape[name])).trim() ?? '';
-    this.#meaning.push(withoutSpaces(text));
+    this.#shapeParts.push(withoutSpaces(text));
     return text;
   }
 
@@ -310,7 +311,7 @@ export class PlanReader {
   }
 }
 
-const needs = [
+const fieldDependencies = [
   ['aggregate', ['window'], 'window: 5m'],
   ['having', ['window'], 'window: 5m'],
   ['late', ['time'], 'time: value.timeMs'],
@@ -326,7 +327,10 @@ function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
 
-function toLacksProperty(expressions: ExpressionCompiler, where: string | undefined): RulePlan['isMissingProperty'] {
+function toIsPropertyMissing(
+  expressions: ExpressionCompiler,
+  where: string | undefined,
+): RulePlan['isMissingProperty'] {
   const findInWhere = where === undefined ? undefined : expressions.toMissingFieldFinder(where, true, 'failing');
   const servesAsPrevious = expressions.toServesAsPrevious(where === undefined ? [] : [where]);
   return (report, error) =>
@@ -334,7 +338,7 @@ function toLacksProperty(expressions: ExpressionCompiler, where: string | undefi
     !servesAsPrevious(report);
 }
 
-function judgeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {
+function analyzeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {
   const each = rule.optional('each');
   const isOfDevice = isKeyOfDevice(each, rule);
   return { ordersReadings: needsOrder && isOfDevice, hasOwnKeys: isOfDevice || isKeyOfTopic(each, rule) };

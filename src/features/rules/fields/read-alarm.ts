@@ -18,7 +18,7 @@ import { findChild, textOf } from './yaml-nodes.js';
  * The subtopics of a device on which nodes publish. Such events do not come from the device, so they do not end its
  * silence.
  */
-const notices = ['offline', 'registered', 'command-result'];
+const nodeSubtopics = ['offline', 'registered', 'command-result'];
 const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 
 /** Compiles the `alarm` field. `where` is the source of the rule's `where` condition. */
@@ -36,20 +36,21 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   }
   const { expressions, patterns } = field.scope;
   // If a pattern of the rule names such a topic explicitly, its events count like any other.
-  const ofNodes = notices.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
+  const ofNodes = nodeSubtopics.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
   const [raiseText = '', clearText = ''] = ['raise', 'clear'].map((name) => textOf(fields.optional(name)?.node));
   const unknownIf: UnknownIf = ifMissing === 'evaluate' ? 'failing' : 'guarded';
   const toPartial = (
     text: string,
     whole: RuleValue<boolean> | undefined,
     mode = unknownIf,
-  ): PartialCondition | undefined => whole && doubtExpired(expressions.toPartial(text, whole, sources.roots, mode));
+  ): PartialCondition | undefined =>
+    whole && unknownIfExpiredDiffers(expressions.toPartial(text, whole, sources.roots, mode));
   const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, whole, 'failing');
     return condition && ((message) => tryEvaluate(condition, message));
   };
-  const texts = [raiseText, clearText, where].filter((text) => text !== '');
-  const lacks = texts.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));
+  const conditions = [raiseText, clearText, where].filter((text) => text !== '');
+  const missingFinders = conditions.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));
   const levels = alarmSeverities.flatMap((name) => {
     if (typeof severity === 'string') return [];
     const holds = toPartial(textOf(findChild(fields.optional('severity')?.node, name)), severity[name]);
@@ -62,9 +63,10 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     clear: toPartial(clearText, clear),
     ifMissing,
     evaluated: { raise: toEvaluated(raiseText, raise), clear: toEvaluated(clearText, clear) },
-    findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
+    findMissing: (message) =>
+      missingFinders.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     findMissingForClear: clear && expressions.toMissingFieldFinder(clearText, false, 'failing'),
-    servesAsPrevious: expressions.toServesAsPrevious(texts),
+    servesAsPrevious: expressions.toServesAsPrevious(conditions),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),
@@ -85,7 +87,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
 }
 
 /** Wraps a condition for totals: the result is unknown unless it is the same with and without the expired values. */
-function doubtExpired(condition: PartialCondition): PartialCondition {
+function unknownIfExpiredDiffers(condition: PartialCondition): PartialCondition {
   return (message) => {
     const { value } = message;
     const holds = condition(message);

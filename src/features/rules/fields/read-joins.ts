@@ -2,7 +2,7 @@ import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
 import { expectedOf } from '../../../config/faults.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { RuleValue } from '../api.js';
-import { joinFields, joinWhat, ruleFields } from '../options.js';
+import { joinFields, joinExpected, ruleFields } from '../options.js';
 import type { FileField } from './file-field.js';
 
 /** One entry of `with`. */
@@ -53,7 +53,7 @@ export function toKey(keyOf: RuleValue): RuleValue<string> {
 }
 
 function readJoin(name: string, field: FileField, watched: readonly string[]): JoinPlan {
-  const what = joinWhat;
+  const what = joinExpected;
   const fields = field.open(joinFields);
   const [kind = 'table', second] = (['table', 'map', 'latest'] as const).filter(
     (one) => fields.optional(one) !== undefined,

@@ -49,25 +49,25 @@ export function checkServer(field: FileField, outline: string): void {
 function readAnyForm(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   if (field.isMap) return toSecret([readNamed(field)]);
   const placed = field.placed(what, true);
-  if (placed === undefined) return toSecret([standIn]);
+  if (placed === undefined) return toSecret([placeholderSecret]);
   try {
     if (field.node?.tag === '!file') return toSecret([readFile(field, placed.text)]);
     return escape === undefined ? toSecret(readPlain(field, placed.text)) : readTemplate(field, placed, escape);
   } catch (error) {
     field.refuse(what, `a mistake: ${errorText(error)}`);
-    return toSecret([standIn]);
+    return toSecret([placeholderSecret]);
   }
 }
 
 /** Joins the parts, with `secretMark` in place of each secret. */
-export function toOutline(pieces: readonly (string | NamedSecret)[]): string {
-  return pieces.map((piece) => (typeof piece === 'string' ? piece : secretMark)).join('');
+export function toOutline(parts: readonly (string | NamedSecret)[]): string {
+  return parts.map((part) => (typeof part === 'string' ? part : secretMark)).join('');
 }
 
-const standIn: NamedSecret = { source: 'file', name: '' };
+const placeholderSecret: NamedSecret = { source: 'file', name: '' };
 
-function toSecret(pieces: readonly (string | NamedSecret)[]): SecretText {
-  return { outline: toOutline(pieces), partsOf: () => pieces };
+function toSecret(parts: readonly (string | NamedSecret)[]): SecretText {
+  return { outline: toOutline(parts), partsOf: () => parts };
 }
 
 function readNamed(field: FileField): NamedSecret {
@@ -111,7 +111,9 @@ function readTemplate(field: FileField, placed: SourceText, escape: (text: strin
   const addText = (end: number): void => {
     const [start, text] = [done, placed.text.slice(done, end)];
     written.push(text);
-    parts.push(field.templates.compileText({ text, place: (at) => placed.place(start + at) }, escape) ?? standIn);
+    parts.push(
+      field.templates.compileText({ text, place: (at) => placed.place(start + at) }, escape) ?? placeholderSecret,
+    );
   };
   for (const { 0: whole, 1: name = '', index } of placed.text.matchAll(/\$\{(\w+)\}/g)) {
     if (!field.isFreeName(name)) continue;

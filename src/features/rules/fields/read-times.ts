@@ -50,7 +50,7 @@ export function toEventTime(timeOf: RuleValue): RuleValue<number> {
     // A date string must have a zone offset, or the result would depend on the time zone of the node.
     const time =
       typeof given === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(given) ? toDate(given) : given;
-    const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : countToMs(time);
+    const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : timestampToMs(time);
     if (typeof timeMs === 'number' && timeMs >= 0) return Math.floor(timeMs);
     throw new ClusterError(
       'handler-failed',
@@ -68,7 +68,7 @@ function toDate(time: number | string): Date {
  * Converts a numeric timestamp to milliseconds. A number that is not a plausible date in any unit, such as the uptime
  * of a device, is taken as milliseconds.
  */
-function countToMs(count: unknown): number | undefined {
+function timestampToMs(count: unknown): number | undefined {
   if (typeof count === 'number') return findEpochMs(count) ?? count;
   return typeof count === 'string' && isLongInteger(count) ? findEpochMs(Number(count)) : undefined;
 }

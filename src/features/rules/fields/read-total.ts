@@ -2,7 +2,7 @@ import { expectedOf } from '../../../config/faults.js';
 import { parsePattern } from '../../../base/topic.js';
 import { findReportPattern, reportEnd } from '../facts/fact-names.js';
 import { totalKinds, type TotalPlan } from '../machine/rule-plan.js';
-import { totalFields, totalResultFields, totalWhat } from '../options.js';
+import { totalFields, totalResultFields, totalExpected } from '../options.js';
 import type { FileField } from './file-field.js';
 import type { RuleMap } from './plan-reader.js';
 
@@ -46,10 +46,10 @@ function readResult(
 ): { readonly name: string; readonly kind: (typeof totalKinds)[number]; readonly path: string } {
   const fields = field.open(totalResultFields);
   const kind = totalKinds.find((one) => fields.optional(one) !== undefined);
-  if (field.isMap && field.entries(totalWhat).length !== 1) field.refuse(totalWhat, 'none or several');
-  else if (field.isMap && kind === undefined) field.refuse(totalWhat, 'no path');
+  if (field.isMap && field.entries(totalExpected).length !== 1) field.refuse(totalExpected, 'none or several');
+  else if (field.isMap && kind === undefined) field.refuse(totalExpected, 'no path');
   if (kind === undefined) return { name, kind: 'count', path: '' };
-  const path = fields.required(kind).literal(totalWhat).trim();
-  if (/^(?:value\.properties|latest)\./.test(path)) fields.required(kind).refuse(totalWhat, 'an expression');
+  const path = fields.required(kind).literal(totalExpected).trim();
+  if (/^(?:value\.properties|latest)\./.test(path)) fields.required(kind).refuse(totalExpected, 'an expression');
   return { name, kind, path };
 }

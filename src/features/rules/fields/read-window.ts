@@ -2,7 +2,7 @@ import { zoneToOffsets } from '../../../base/time/zone-offsets.js';
 import { type Aggregate, aggregateKinds } from '../machine/aggregates.js';
 import { type WindowPlan, windowsMax } from '../machine/rule-plan.js';
 import { dayMs, WindowCalendar } from '../machine/window-calendar.js';
-import { aggregateFields, aggregateWhat, windowFields, windowWhat } from '../options.js';
+import { aggregateFields, aggregateExpected, windowFields, windowExpected } from '../options.js';
 import type { FileField } from './file-field.js';
 import { checkName } from './read-joins.js';
 import { readTimeZone } from './read-times.js';
@@ -11,7 +11,7 @@ import { readTimeZone } from './read-times.js';
  * The settings that decide when the windows of a rule close. `meaning` is their normalized form: it is equal for
  * equivalent windows, however they are written.
  */
-export type WindowEnds = Omit<WindowPlan, 'aggregates' | 'having'> & { readonly meaning: readonly unknown[] };
+export type WindowBounds = Omit<WindowPlan, 'aggregates' | 'having'> & { readonly meaning: readonly unknown[] };
 
 /**
  * Default idle timeout of a window that only has `count`. Without a timeout, the last events of a device that stops
@@ -21,31 +21,32 @@ const countIdleMs = 3_600_000;
 const aggregatesMax = 64;
 
 /** Reads `window`. `zone` is the `timeZone` field of the rule. */
-export function readWindow(field: FileField, zone: FileField | undefined): WindowEnds {
-  if (!field.isMap) return readRoundWindow(field, undefined, zone);
+export function readWindow(field: FileField, zone: FileField | undefined): WindowBounds {
+  if (!field.isMap) return readCalendarWindow(field, undefined, zone);
   const fields = field.open(windowFields);
   const size = fields.optional('size');
   if (size !== undefined) {
-    fields.refuse(['count', 'idle', 'max'], windowWhat, 'with size');
-    return readRoundWindow(size, fields.optional('every'), fields.optional('timeZone') ?? zone);
+    fields.refuse(['count', 'idle', 'max'], windowExpected, 'with size');
+    return readCalendarWindow(size, fields.optional('every'), fields.optional('timeZone') ?? zone);
   }
-  fields.refuse(['every', 'timeZone'], windowWhat, 'without size');
+  fields.refuse(['every', 'timeZone'], windowExpected, 'without size');
   const [count = Infinity, maxMs = Infinity, idle] = [fields.get('count'), fields.get('max'), fields.get('idle')];
   const idleMs = idle ?? (maxMs < Infinity ? maxMs : countIdleMs);
-  if (idle === undefined && Math.min(count, maxMs) === Infinity) field.refuse(windowWhat, 'a window that never ends');
+  if (idle === undefined && Math.min(count, maxMs) === Infinity)
+    field.refuse(windowExpected, 'a window that never ends');
   return { calendar: undefined, count, idleMs, maxMs, meaning: [count, idleMs, maxMs] };
 }
 
 /** Reads a calendar-aligned window of length `size`. A new one starts at each multiple of `every`. */
-function readRoundWindow(size: FileField, every: FileField | undefined, zone: FileField | undefined): WindowEnds {
+function readCalendarWindow(size: FileField, every: FileField | undefined, zone: FileField | undefined): WindowBounds {
   const sizeMs = size.read(windowFields.shape.size);
   const everyMs = every?.read(windowFields.shape.every) ?? sizeMs;
   const timeZone = readTimeZone(zone);
   const step = every ?? size;
   if (dayMs % everyMs !== 0 && everyMs % dayMs !== 0) {
-    step.refuse('a time that divides a day, or whole days, such as 5m, 8h or 7d', step.literal(windowWhat));
+    step.refuse('a time that divides a day, or whole days, such as 5m, 8h or 7d', step.literal(windowExpected));
   } else if (sizeMs % everyMs !== 0 || sizeMs / everyMs > windowsMax) {
-    step.refuse(`a time that divides size into at most ${windowsMax} parts`, step.literal(windowWhat));
+    step.refuse(`a time that divides size into at most ${windowsMax} parts`, step.literal(windowExpected));
   }
   const calendar = new WindowCalendar(sizeMs, everyMs, zoneToOffsets(timeZone));
   return { calendar, count: Infinity, idleMs: Infinity, maxMs: Infinity, meaning: [sizeMs, everyMs, timeZone] };
@@ -54,7 +55,7 @@ function readRoundWindow(size: FileField, every: FileField | undefined, zone: Fi
 /** Reads `aggregate`. In each result, `text` is the source of the expression. */
 export function readAggregates(field: FileField | undefined): (Aggregate & { readonly text: string })[] {
   if (field === undefined) return [countAll('count')];
-  const what = aggregateWhat;
+  const what = aggregateExpected;
   const entries = field.entries('names with their aggregates, such as power: { max: value.properties.power }');
   if (entries.length > aggregatesMax) field.refuse(`at most ${aggregatesMax} aggregates`, String(entries.length));
   return entries.slice(0, aggregatesMax).flatMap(([name, one]) => {

@@ -11,10 +11,10 @@ import { textOf } from './yaml-nodes.js';
 type Kind<Out> = Field<unknown, Out, 'optional'>;
 
 /**
- * Defines a field kind that the rule reader compiles. `written` describes the syntax that editors accept for the field.
+ * Defines a field kind that the rule reader compiles. `syntax` describes the syntax that editors accept for the field.
  */
-function compiled<Out>(written: Field, expected: string, compile: (field: FileField, what: string) => Out): Kind<Out> {
-  const form: Field['form'] & Compiled = { ...written.form, compile };
+function compiled<Out>(syntax: Field, expected: string, compile: (field: FileField, what: string) => Out): Kind<Out> {
+  const form: Field['form'] & Compiled = { ...syntax.form, compile };
   return { form, traits: { expected } };
 }
 

@@ -44,7 +44,7 @@ export function textOf(node: ParsedNode | undefined): string {
  * Maps `offset` in the string of a node to a position in the document. The result is exact unless an escape sequence
  * precedes the offset.
  */
-export function placeIn(document: YamlDocument, node: ParsedNode, text: string, offset: number): SourcePosition {
+export function positionIn(document: YamlDocument, node: ParsedNode, text: string, offset: number): SourcePosition {
   const [begin] = node.range;
   const type = isScalar(node) ? node.type : undefined;
   const start = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE ? begin + 1 : begin;
@@ -62,7 +62,7 @@ export function placeIn(document: YamlDocument, node: ParsedNode, text: string, 
 }
 
 /** Returns the position of the YAML tag of a node. */
-export function placeOfTag(document: YamlDocument, node: ParsedNode): SourcePosition {
+export function positionOfTag(document: YamlDocument, node: ParsedNode): SourcePosition {
   return document.placeAt(document.text.lastIndexOf('!', node.range[0]));
 }
 

@@ -27,7 +27,7 @@ export function readFlow(steps: RuleSteps, find: FindField): Sliced<FlowPlan> {
 
 const listFields = ['steps', 'parallel'] as const;
 /** Fields that any step may have besides its action. */
-const stepNames = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
+const modifierNames = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
 const depthMax = 8;
 const escalationsMax = 10;
 
@@ -37,7 +37,7 @@ class FlowReader {
   /** Names of all named steps so far. They are unique within a rule. */
   readonly #names: string[] = [];
   /** Variables in scope for the next step: the results of named steps, `item` and `error`. */
-  #visible: readonly string[] = [];
+  #variablesInScope: readonly string[] = [];
   /** The `retry` of the nearest enclosing step, or else of the rule. */
   #retry: Retry | undefined;
   #hasProgramStep = false;
@@ -64,7 +64,7 @@ class FlowReader {
     }
     for (const kind of listFields) {
       const field = findOwn(kind);
-      this.#visible = [];
+      this.#variablesInScope = [];
       if (field === undefined) continue;
       actions.push({ path: kind, work: { kind, steps: yield* this.#readList(field, kind) } });
     }
@@ -73,7 +73,7 @@ class FlowReader {
       find('alarm') !== undefined && !Object.hasOwn(this.#steps, 'alarm'),
       actions,
     );
-    this.#visible = [...this.#names];
+    this.#variablesInScope = [...this.#names];
     const onFailure = yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure');
     return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasProgramStep };
   }
@@ -85,20 +85,20 @@ class FlowReader {
     if (items.length > escalationsMax) field?.refuse(`at most ${escalationsMax} steps`, String(items.length));
     const timesMs: number[] = [];
     for (const item of items.slice(0, escalationsMax)) {
-      const fields = item.open(escalationFields, ['after', ...stepNames, ...this.#kinds]);
+      const fields = item.open(escalationFields, ['after', ...modifierNames, ...this.#kinds]);
       const [afterMs, after] = [fields.get('after'), fields.optional('after')];
       if (afterMs <= (timesMs.at(-1) ?? 0)) {
         after?.refuse('a later time than in the step before; each counts from the raise', describe(after.node));
       }
       const escalation = timesMs.push(afterMs);
-      this.#visible = [];
+      this.#variablesInScope = [];
       actions.push({ ...(yield* this.#readItem(item, `escalate.${escalation}`, ['after'])), escalation });
     }
     return timesMs;
   }
 
   get #kinds(): readonly string[] {
-    return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !stepNames.includes(name));
+    return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !modifierNames.includes(name));
   }
 
   #describe(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
@@ -113,29 +113,29 @@ class FlowReader {
       field.refuse(`steps that are nested at most ${depthMax} deep`, 'more');
       return [];
     }
-    const before = this.#visible;
+    const before = this.#variablesInScope;
     const after = new Set(before);
     const steps: StepPlan[] = [];
     for (const item of field.items('a list of steps')) {
-      if (path.endsWith('parallel')) this.#visible = before;
+      if (path.endsWith('parallel')) this.#variablesInScope = before;
       steps.push(yield* this.#readItem(item, `${path}.${steps.length + 1}`));
-      for (const name of this.#visible) after.add(name);
+      for (const name of this.#variablesInScope) after.add(name);
       yield;
     }
-    this.#visible = [...after];
+    this.#variablesInScope = [...after];
     return steps;
   }
 
-  /** Parses one step. `others` names additional fields of the item, which the caller reads itself. */
-  *#readItem(item: FileField, path: string, others: readonly string[] = []): Sliced<StepPlan> {
-    const kinds = this.#kinds.filter((name) => !others.includes(name));
+  /** Parses one step. `callerFields` names additional fields of the item, which the caller reads itself. */
+  *#readItem(item: FileField, path: string, callerFields: readonly string[] = []): Sliced<StepPlan> {
+    const kinds = this.#kinds.filter((name) => !callerFields.includes(name));
     const fields = item
-      .open(stepFields, [...others, ...stepNames, ...kinds])
-      .map((field) => field.withVariables(this.#visible));
+      .open(stepFields, [...callerFields, ...modifierNames, ...kinds])
+      .map((field) => field.withVariables(this.#variablesInScope));
     const find = fields.optional;
-    const [before, outerRetry] = [this.#visible, this.#retry];
+    const [before, outerRetry] = [this.#variablesInScope, this.#retry];
     const items = fields.get('forEach');
-    if (items !== undefined) this.#visible = [...before, 'item'];
+    if (items !== undefined) this.#variablesInScope = [...before, 'item'];
     const condition = fields.get('if');
     const select = fields.get('select');
     const retry = readRetry(find('retry')) ?? outerRetry;
@@ -149,7 +149,7 @@ class FlowReader {
     }
     const otherwise = yield* this.#readElse(find, path);
     const onFailure = yield* this.#readFailurePath(find('onFailure'), `${path}.onFailure`);
-    if (items !== undefined) this.#visible = before;
+    if (items !== undefined) this.#variablesInScope = before;
     const isOptional = fields.get('optional');
     return {
       path,
@@ -183,10 +183,10 @@ class FlowReader {
 
   *#readFailurePath(field: FileField | undefined, path: string): Sliced<StepPlan[] | undefined> {
     if (field === undefined) return undefined;
-    const before = this.#visible;
-    this.#visible = [...before, 'error'];
+    const before = this.#variablesInScope;
+    this.#variablesInScope = [...before, 'error'];
     const steps = yield* this.#readList(field, path);
-    this.#visible = before;
+    this.#variablesInScope = before;
     return steps;
   }
 
@@ -198,7 +198,7 @@ class FlowReader {
       return undefined;
     }
     this.#names.push(name);
-    this.#visible = [...this.#visible, name];
+    this.#variablesInScope = [...this.#variablesInScope, name];
     return name;
   }
 }
@@ -215,13 +215,13 @@ const computeValue: StepWork = {
 
 function readRetry(field: FileField | undefined): Retry | undefined {
   if (field === undefined) return undefined;
-  const usual = { backoffMs: 1000, backoffMaxMs: 60_000 };
-  if (!field.isMap) return { ...usual, attempts: field.read(retriesField) + 1 };
+  const defaults = { backoffMs: 1000, backoffMaxMs: 60_000 };
+  if (!field.isMap) return { ...defaults, attempts: field.read(retriesField) + 1 };
   const names = field.entries('a map').map(([name]) => name);
   const has = (name: string): boolean => findSpelling(name, names) !== undefined;
   if (has('times') || (has('wait') && !has('attempts'))) {
     const { times, wait } = field.read(timesFields);
-    return { ...usual, attempts: times + 1, backoffMs: wait };
+    return { ...defaults, attempts: times + 1, backoffMs: wait };
   }
   const fields = field.open(retryFields);
   const retry = fields.all();

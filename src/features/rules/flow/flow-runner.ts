@@ -19,18 +19,18 @@ export type OnFailure = (error: ClusterError, message: RuleMessage) => void;
 
 /** Compiles the plan of a rule's actions into a function that runs them for one message. */
 export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure): RunActions {
-  const notifying = new Map<string, Run>();
-  const builder = new FlowBuilder(context, fail, notifying);
+  const notifySteps = new Map<string, Run>();
+  const builder = new FlowBuilder(context, fail, notifySteps);
   const onFailure = builder.list(plan.onFailure);
-  const run = sideBySide(plan.actions.map((step) => withFailurePath(builder.step(step), onFailure)));
+  const run = inParallel(plan.actions.map((step) => withFailurePath(builder.step(step), onFailure)));
   const results = plan.names.length === 0 ? undefined : Object.fromEntries(plan.names.map((name) => [name, null]));
-  const isOfAlarm = AlarmMessages.of(context) !== undefined;
+  const hasAlarm = AlarmMessages.of(context) !== undefined;
   // Resumes a delayed message at its `notify` step. A later version of the rule may have moved or removed that step.
-  const resume = (message: RuleMessage): End | Promise<End> | undefined => {
+  const resume = (message: RuleMessage): StepOutcome | Promise<StepOutcome> | undefined => {
     const delay = findDelay(message);
     if (delay === undefined) return undefined;
     const path = delay.marks === undefined ? delay.step : NotifySteps.of(context)?.find(delay.marks)?.path;
-    const step = notifying.get(path ?? '');
+    const step = notifySteps.get(path ?? '');
     if (step !== undefined) return withFailurePath(step, onFailure)({ ...message, id: delay.id });
     fail(
       new ClusterError('not-found', `a message is given up, because the rule no longer has its step ${delay.step}`),
@@ -39,10 +39,10 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
     return 'next';
   };
   return (message) => {
-    const end =
-      (isOfAlarm ? resume(message) : undefined) ??
+    const outcome =
+      (hasAlarm ? resume(message) : undefined) ??
       run(results === undefined ? message : withVariables(message, results));
-    return end instanceof Promise ? end.then(ignoreOutput) : undefined;
+    return outcome instanceof Promise ? outcome.then(ignoreOutput) : undefined;
   };
 }
 
@@ -50,7 +50,7 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
  * The outcome of a step. `next` continues with the following step. `stop` means that a filter has ended its enclosing
  * list.
  */
-type End = 'next' | 'stop' | Failure;
+type StepOutcome = 'next' | 'stop' | Failure;
 
 /** The value of the `error` variable in an `onFailure` path. */
 interface Failure {
@@ -60,7 +60,7 @@ interface Failure {
 }
 
 /** Runs a step or a list of steps. Never throws or rejects. */
-type Run = (message: RuleMessage) => End | Promise<End>;
+type Run = (message: RuleMessage) => StepOutcome | Promise<StepOutcome>;
 
 const itemsMax = 10_000;
 
@@ -81,23 +81,23 @@ class FlowBuilder {
   readonly #context: RuleContext;
   readonly #fail: OnFailure;
   /** The `notify` steps by path, without their `if` conditions. Delayed messages resume there. */
-  readonly #notifying: Map<string, Run>;
+  readonly #notifySteps: Map<string, Run>;
 
-  constructor(context: RuleContext, fail: OnFailure, notifying: Map<string, Run>) {
-    this.#notifying = notifying;
+  constructor(context: RuleContext, fail: OnFailure, notifySteps: Map<string, Run>) {
+    this.#notifySteps = notifySteps;
     this.#context = context;
     this.#fail = fail;
   }
 
   list(steps: readonly StepPlan[] | undefined): Run | undefined {
-    return steps === undefined ? undefined : inOrder(steps.map((step) => this.step(step)));
+    return steps === undefined ? undefined : inSequence(steps.map((step) => this.step(step)));
   }
 
   step(plan: StepPlan): Run {
     const onFailure = this.list(plan.onFailure);
     const guard = (run: Run): Run => {
       const guarded = withFailurePath(run, onFailure);
-      return plan.isOptional === true ? (message) => andThen(guarded(message), forgive) : guarded;
+      return plan.isOptional === true ? (message) => andThen(guarded(message), ignoreFailure) : guarded;
     };
     const work = this.#work(plan, guard);
     const run = this.#withItems(plan, guard(this.#withCondition(plan, work)), guard);
@@ -109,14 +109,14 @@ class FlowBuilder {
     const { work, path, retry, select = this.#context.select } = plan;
     const context = { ...this.#context, select, step: path, stepName: plan.name, attempts: retry?.attempts };
     if ('steps' in work) {
-      const inner = new FlowBuilder(context, this.#fail, this.#notifying);
-      return (work.kind === 'steps' ? inOrder : sideBySide)(work.steps.map((step) => inner.step(step)));
+      const inner = new FlowBuilder(context, this.#fail, this.#notifySteps);
+      return (work.kind === 'steps' ? inSequence : inParallel)(work.steps.map((step) => inner.step(step)));
     }
     // The event has already been counted, so a filter between steps gets throwaway counters.
     if (work.kind === 'filter') return this.#node(plan, work.create({ ...context, counters: createRuleCounters() }));
     const node = withSpans(work.create(context), context, plan.name ?? path);
     const run = this.#node(plan, retry === undefined ? node : this.#withRetries(plan, node, retry));
-    if (node.kind === 'notify') this.#notifying.set(path, guard(run));
+    if (node.kind === 'notify') this.#notifySteps.set(path, guard(run));
     return run;
   }
 
@@ -127,16 +127,16 @@ class FlowBuilder {
       try {
         if (needsResult || services?.onStep !== undefined) return this.#runForResult(plan, node, message);
         const running = node.handle(message, ignoreOutput);
-        return isThenable(running) ? this.#await(plan, message, running, goOn) : 'next';
+        return isThenable(running) ? this.#await(plan, message, running, proceed) : 'next';
       } catch (error) {
         return this.#failed(plan, message, error);
       }
     };
   }
 
-  #runForResult(plan: StepPlan, node: RuleNode, message: RuleMessage): End | Promise<End> {
+  #runForResult(plan: StepPlan, node: RuleNode, message: RuleMessage): StepOutcome | Promise<StepOutcome> {
     let output: RuleMessage | undefined;
-    const finish = (): End => {
+    const finish = (): StepOutcome => {
       const result = this.#context.services?.answers?.get(plan.name ?? '') ?? output?.value ?? null;
       setResult(plan, message, result);
       const isStopped = output === undefined && plan.work.kind === 'filter';
@@ -150,7 +150,12 @@ class FlowBuilder {
     return isThenable(running) ? this.#await(plan, message, running, finish) : finish();
   }
 
-  #await(plan: StepPlan, message: RuleMessage, running: PromiseLike<unknown>, finish: () => End): Promise<End> {
+  #await(
+    plan: StepPlan,
+    message: RuleMessage,
+    running: PromiseLike<unknown>,
+    finish: () => StepOutcome,
+  ): Promise<StepOutcome> {
     return Promise.resolve(running).then(finish, (error: unknown) => this.#failed(plan, message, error));
   }
 
@@ -179,7 +184,7 @@ class FlowBuilder {
   #withCondition(plan: StepPlan, run: Run): Run {
     const { condition } = plan;
     if (condition === undefined) return run;
-    const otherwise = this.list(plan.otherwise) ?? goOn;
+    const otherwise = this.list(plan.otherwise) ?? proceed;
     const choose: Continue<boolean> = (message, holds) => {
       if (holds) return run(message);
       this.#report(plan, conditionIsFalse);
@@ -194,13 +199,13 @@ class FlowBuilder {
     if (items === undefined) return run;
     const runEach: Continue<unknown> = (message, list) => {
       const messages = splitMessage(message, list);
-      return andThen(inOrder(messages.map((one) => () => run(one)))(message), (end) => {
+      return andThen(inSequence(messages.map((one) => () => run(one)))(message), (outcome) => {
         setResult(
           plan,
           message,
           messages.map(({ variables }) => variables?.[name]),
         );
-        return end;
+        return outcome;
       });
     };
     return withValue(items, runEach, (message, error) =>
@@ -237,7 +242,7 @@ function isEscalation({ output }: RuleMessage, escalation: number): boolean {
 
 const conditionIsFalse = { outcome: 'skipped', why: 'if is false' } as const;
 
-type Continue<Value> = (message: RuleMessage, value: Value) => End | Promise<End>;
+type Continue<Value> = (message: RuleMessage, value: Value) => StepOutcome | Promise<StepOutcome>;
 
 /**
  * Evaluates `valueOf` and passes the value to `use`. The value is a promise if the evaluation has paused. Errors of
@@ -248,7 +253,7 @@ function withValue<Value>(
   use: Continue<Value>,
   fail: Continue<unknown>,
 ): Run {
-  const useLater = (message: RuleMessage, value: Promise<Value>): Promise<End> =>
+  const useLater = (message: RuleMessage, value: Promise<Value>): Promise<StepOutcome> =>
     value.then((known) => use(message, known)).catch((error: unknown) => fail(message, error));
   return (message) => {
     try {
@@ -260,54 +265,60 @@ function withValue<Value>(
   };
 }
 
-function inOrder(steps: readonly Run[]): Run {
-  const resume = async (message: RuleMessage, running: Promise<End>, next: number): Promise<End> => {
-    let end = await running;
-    for (let index = next; end === 'next' && index < steps.length; index += 1) {
-      end = await (steps[index] ?? goOn)(message);
+function inSequence(steps: readonly Run[]): Run {
+  const resume = async (message: RuleMessage, running: Promise<StepOutcome>, next: number): Promise<StepOutcome> => {
+    let outcome = await running;
+    for (let index = next; outcome === 'next' && index < steps.length; index += 1) {
+      outcome = await (steps[index] ?? proceed)(message);
     }
-    return end === 'stop' ? 'next' : end;
+    return outcome === 'stop' ? 'next' : outcome;
   };
   return (message) => {
     let next = 0;
     for (const step of steps) {
-      const end = step(message);
+      const outcome = step(message);
       next += 1;
-      if (end instanceof Promise) return resume(message, end, next);
-      if (end !== 'next') return end === 'stop' ? 'next' : end;
+      if (outcome instanceof Promise) return resume(message, outcome, next);
+      if (outcome !== 'next') return outcome === 'stop' ? 'next' : outcome;
     }
     return 'next';
   };
 }
 
 /** Runs steps concurrently and waits for all of them. The outcome is the first failure in list order, if any. */
-function sideBySide(steps: readonly Run[]): Run {
-  if (steps.length === 1) return inOrder(steps);
+function inParallel(steps: readonly Run[]): Run {
+  if (steps.length === 1) return inSequence(steps);
   return (message) => {
-    let result: End | Promise<End> = 'next';
+    let result: StepOutcome | Promise<StepOutcome> = 'next';
     for (const step of steps) {
-      const end = step(message);
-      if (typeof end === 'object') result = joinEnds(result, end);
+      const outcome = step(message);
+      if (typeof outcome === 'object') result = joinOutcomes(result, outcome);
     }
     return result;
   };
 }
 
-function joinEnds(first: End | Promise<End>, second: End | Promise<End>): End | Promise<End> {
+function joinOutcomes(
+  first: StepOutcome | Promise<StepOutcome>,
+  second: StepOutcome | Promise<StepOutcome>,
+): StepOutcome | Promise<StepOutcome> {
   return andThen(first, (left) =>
-    andThen(second, (right) => [left, right].find((end) => typeof end === 'object') ?? 'next'),
+    andThen(second, (right) => [left, right].find((outcome) => typeof outcome === 'object') ?? 'next'),
   );
 }
 
 function withFailurePath(run: Run, path: Run | undefined): Run {
   if (path === undefined) return run;
-  const follow = (message: RuleMessage, running: End | Promise<End>): End | Promise<End> =>
-    andThen(running, (end) =>
-      typeof end === 'object' ? andThen(path(withVariables(message, { error: end })), () => end) : end,
+  const follow = (
+    message: RuleMessage,
+    running: StepOutcome | Promise<StepOutcome>,
+  ): StepOutcome | Promise<StepOutcome> =>
+    andThen(running, (outcome) =>
+      typeof outcome === 'object' ? andThen(path(withVariables(message, { error: outcome })), () => outcome) : outcome,
     );
   return (message) => {
-    const end = run(message);
-    return typeof end === 'object' ? follow(message, end) : end;
+    const outcome = run(message);
+    return typeof outcome === 'object' ? follow(message, outcome) : outcome;
   };
 }
 
@@ -334,14 +345,17 @@ function setResult({ name }: StepPlan, { variables }: RuleMessage, result: unkno
   if (name !== undefined && variables !== undefined) Reflect.set(variables, name, result);
 }
 
-function andThen(end: End | Promise<End>, decide: (end: End) => End | Promise<End>): End | Promise<End> {
-  return end instanceof Promise ? end.then(decide) : decide(end);
+function andThen(
+  outcome: StepOutcome | Promise<StepOutcome>,
+  decide: (outcome: StepOutcome) => StepOutcome | Promise<StepOutcome>,
+): StepOutcome | Promise<StepOutcome> {
+  return outcome instanceof Promise ? outcome.then(decide) : decide(outcome);
 }
 
-function goOn(): End {
+function proceed(): StepOutcome {
   return 'next';
 }
 
-function forgive(end: End): End {
-  return end === 'stop' ? end : 'next';
+function ignoreFailure(outcome: StepOutcome): StepOutcome {
+  return outcome === 'stop' ? outcome : 'next';
 }

@@ -47,7 +47,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       );
       // After a `delay`, the next step may publish synchronously, so the delay waits out a suspension. Other steps have
       // already had their effect, and must complete.
-      const outlastSuspension = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
+      const awaitSuspensionEnd = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
         handle: (message, output) => {
@@ -65,7 +65,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
             : node.handle(message, output);
           if (running === undefined) return undefined;
           steps.bytes += bytes;
-          return (node.kind === 'delay' ? running.then(outlastSuspension) : running).finally(
+          return (node.kind === 'delay' ? running.then(awaitSuspensionEnd) : running).finally(
             () => (steps.bytes -= bytes),
           );
         },

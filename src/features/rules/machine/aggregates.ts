@@ -53,13 +53,13 @@ function isLongNumber(input: unknown): boolean {
  * Adds the inputs of one event to a window. Returns false if a `collect` or `distinct` list is full.
  *
  * Each aggregate has two entries in `window.numbers`: its count, and either its running result or the byte size of its
- * list. `isBehind` means that the window already contains a newer event.
+ * list. `isOutOfOrder` means that the window already contains a newer event.
  */
 export function addInputs(
   aggregates: readonly Aggregate[],
   window: OpenWindow,
   inputs: readonly unknown[],
-  isBehind: boolean,
+  isOutOfOrder: boolean,
 ): boolean {
   const { numbers } = window;
   let fits = true;
@@ -75,13 +75,14 @@ export function addInputs(
     if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
     else if (kind === 'min' || kind === 'max') {
       numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));
-    } else if (kind !== 'count') fits = addValue(window, index, isBehind ? toBehind(kind) : kind, input) && fits;
+    } else if (kind !== 'count')
+      fits = addValue(window, index, isOutOfOrder ? toOutOfOrderKind(kind) : kind, input) && fits;
   }
   return fits;
 }
 
 /** Returns the kind to apply to an out-of-order event: `last` then takes a value only if it has none, like `first`. */
-function toBehind(kind: string | undefined): string | undefined {
+function toOutOfOrderKind(kind: string | undefined): string | undefined {
   return kind === 'last' ? 'first' : kind;
 }
 

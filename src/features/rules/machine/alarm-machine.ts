@@ -3,14 +3,14 @@ import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';
-import { type KeyState, toKept, valueBytesMax, weigh } from './key-state.js';
+import { type KeyState, toStoredMessage, valueBytesMax, weigh } from './key-state.js';
 import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
 import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
 
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 
 /** An event with its key time. `isHit` is the result of `raise`, or `undefined` if that is unknown. */
-type Judged = Readonly<{ message: RuleMessage; isHit: boolean | undefined; timeMs: number }>;
+type EvaluatedEvent = Readonly<{ message: RuleMessage; isHit: boolean | undefined; timeMs: number }>;
 
 /** The timers of an alarm. If two have the same deadline, the one listed first fires first. */
 export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'within', 'mute', 'escalate', 'repeat'];
@@ -53,10 +53,10 @@ export class AlarmMachine {
     const { alarm } = state;
     state.isQuiet = false;
     if (silentMs !== undefined) {
-      if (this.#leavesSilence(state, message)) return undefined;
+      if (this.#keepsSilence(state, message)) return undefined;
       // Record the sign of life first: the device is not silent, even if the `silent` expression throws.
       if (state.waitMs !== undefined) state.heardMs = nowMs;
-      measure(state, silentMs, message);
+      computeWait(state, silentMs, message);
       state.heardMs = nowMs;
     }
     const isHit = raise === undefined ? false : raise(message);
@@ -64,10 +64,10 @@ export class AlarmMachine {
       const recent = (state.hits ?? []).filter((hitMs) => hitMs > timeMs - times.withinMs);
       state.hits = [...recent, timeMs].slice(-times.count);
     }
-    if (isHit === true || silentMs !== undefined) state.cause = toKept(message);
-    const judged = { message, isHit, timeMs };
-    if (alarm?.active !== true) return this.#judgeInactive(state, judged, nowMs);
-    return this.#judgeActive(state, alarm, judged, nowMs);
+    if (isHit === true || silentMs !== undefined) state.cause = toStoredMessage(message);
+    const evaluated = { message, isHit, timeMs };
+    if (alarm?.active !== true) return this.#evaluateInactive(state, evaluated, nowMs);
+    return this.#evaluateActive(state, alarm, evaluated, nowMs);
   }
 
   /**
@@ -80,33 +80,33 @@ export class AlarmMachine {
     if (isActive && clear !== undefined) return clear(message);
     const isHit = raise?.(message);
     if (isHit === undefined) return undefined;
-    return isActive ? this.#isOver(message, isHit) : isHit || holdsMs !== undefined;
+    return isActive ? this.#shouldClear(message, isHit) : isHit || holdsMs !== undefined;
   }
 
-  #judgeInactive(
+  #evaluateInactive(
     state: KeyState,
-    { message, isHit, timeMs }: Judged,
+    { message, isHit, timeMs }: EvaluatedEvent,
     nowMs: number,
   ): KeyOutput | 'unknown' | undefined {
     if (isHit === undefined) return 'unknown';
-    const isRaised = this.#isRaised(state, isHit ? message : undefined, timeMs);
-    return isRaised ? this.#raise(state, message, nowMs) : undefined;
+    const shouldRaise = this.#shouldRaise(state, isHit ? message : undefined, timeMs);
+    return shouldRaise ? this.#raise(state, message, nowMs) : undefined;
   }
 
-  #judgeActive(
+  #evaluateActive(
     state: KeyState,
     alarm: Alarm,
-    { message, isHit, timeMs }: Judged,
+    { message, isHit, timeMs }: EvaluatedEvent,
     nowMs: number,
   ): KeyOutput | 'unknown' | undefined {
-    const isOver = this.#isOver(message, isHit);
-    if (isOver === true) {
+    const shouldClear = this.#shouldClear(message, isHit);
+    if (shouldClear === true) {
       if (this.#waitsToClear(state, message, timeMs)) return undefined;
       return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
     }
-    if (isOver === false || isHit === true) state.holdsMs = undefined;
-    if (isHit !== undefined) return this.#judgeSeverity(state, alarm, message, nowMs);
-    return isOver === undefined ? 'unknown' : undefined;
+    if (shouldClear === false || isHit === true) state.holdsMs = undefined;
+    if (isHit !== undefined) return this.#evaluateSeverity(state, alarm, message, nowMs);
+    return shouldClear === undefined ? 'unknown' : undefined;
   }
 
   /**
@@ -138,8 +138,8 @@ export class AlarmMachine {
     });
     const empty = withResults(results);
     // A missing average does not cancel the `for` wait: the device may simply report less often than once per window.
-    if (alarm?.active !== true) state.isQuiet = !gives(raise, empty, false);
-    else state.isQuiet = clear === undefined ? gives(raise, empty, true) : gives(clear, empty, false);
+    if (alarm?.active !== true) state.isQuiet = !evaluatesTo(raise, empty, false);
+    else state.isQuiet = clear === undefined ? evaluatesTo(raise, empty, true) : evaluatesTo(clear, empty, false);
     if (state.isQuiet) return undefined;
     if (alarm?.active !== true) {
       state.holdsMs = undefined;
@@ -150,7 +150,7 @@ export class AlarmMachine {
     if (this.#plan.clearForMs !== undefined) {
       state.isQuiet = true;
       state.holdsMs ??= nowMs + (state.skewMs ?? 0) - this.#rule.lateMs;
-      state.cause = toKept(message);
+      state.cause = toStoredMessage(message);
       return undefined;
     }
     return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
@@ -166,7 +166,7 @@ export class AlarmMachine {
     }
     if (timer === 'clearFor') return endOfWait(state, state.holdsMs, clearForMs) + lagMs;
     if (timer === 'within' && clear === undefined) return endOf(state.hits?.at(-1), times?.withinMs) + lagMs;
-    return this.#callDueMs(state, state.alarm, timer);
+    return this.#notifyDueMs(state, state.alarm, timer);
   }
 
   /**
@@ -194,7 +194,7 @@ export class AlarmMachine {
   }
 
   /** Deadline of the timers that notify people of an active alarm: `mute`, `escalate` and `repeat`. */
-  #callDueMs(state: KeyState, { muted, seen, escalation = 0, raisedMs }: Alarm, timer: Timer): number {
+  #notifyDueMs(state: KeyState, { muted, seen, escalation = 0, raisedMs }: Alarm, timer: Timer): number {
     if (muted !== undefined) return timer === 'mute' ? this.#findMuteEnd(state, muted) : Infinity;
     if (seen) return Infinity;
     if (timer === 'escalate') return endOf(state.unseenMs ?? raisedMs, this.#plan.escalateMs[escalation]);
@@ -216,7 +216,7 @@ export class AlarmMachine {
     const { alarm } = state;
     const { repeatMs = 1 } = this.#plan;
     const message = this.#causeOf(state);
-    if (this.#measuresLate(state, message)) return undefined;
+    if (this.#computeMissingWait(state, message)) return undefined;
     if (alarm?.active !== true) return this.#raise(state, message, dueMs, nowMs);
     if (this.dueMs(state, 'clearFor') === dueMs) {
       return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, dueMs));
@@ -241,16 +241,22 @@ export class AlarmMachine {
   }
 
   /** Acknowledges or clears the alarm on behalf of a user. Idempotent. Throws `not-found`. */
-  request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): KeyOutput | undefined {
+  request(
+    state: KeyState,
+    action: 'acknowledge' | 'clear',
+    request: AlarmRequest,
+    nowMs: number,
+  ): KeyOutput | undefined {
     const { alarm } = state;
     const { id, by, note } = request;
     if (alarm === undefined || (id !== undefined && id !== alarm.id)) {
       throw new ClusterError('not-found', `rule ${request.rule} has no alarm ${id ?? `for the key ${state.key}`}`);
     }
-    if (wish === 'clear' ? !alarm.active : alarm.seen) return undefined;
+    if (action === 'clear' ? !alarm.active : alarm.seen) return undefined;
     const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
     const message = this.#causeOf(state);
-    if (wish === 'acknowledge') return answer(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
+    if (action === 'acknowledge')
+      return changeBypassingMute(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
     // Stop the silence timer: a device that was taken out of service is not monitored until it sends again.
     state.heardMs = undefined;
     return this.#clear(state, signed, message, nowMs);
@@ -265,9 +271,10 @@ export class AlarmMachine {
     const message = this.#causeOf(state);
     state.ended = undefined;
     const outputs = ended.map((one) =>
-      toOutput(toAnswer({ ...one, change: 'cleared', active: false, atMs: nowMs }), message),
+      toOutput(bypassMute({ ...one, change: 'cleared', active: false, atMs: nowMs }), message),
     );
-    if (alarm?.active === true) outputs.push(answer(state, { ...alarm, change: 'repeated' }, message, nowMs));
+    if (alarm?.active === true)
+      outputs.push(changeBypassingMute(state, { ...alarm, change: 'repeated' }, message, nowMs));
     return outputs;
   }
 
@@ -284,13 +291,13 @@ export class AlarmMachine {
    * True if a message does not end the silence, because a node published it about the device, such as `offline`. Such a
    * message can still start the first silence of a key, or satisfy `clear`.
    */
-  #leavesSilence({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
+  #keepsSilence({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
     const { isSignOfLife, clear } = this.#plan;
     if ((heardMs ?? alarm) === undefined || isSignOfLife(message.topic)) return false;
     return alarm?.active !== true || clear?.(message) !== true;
   }
 
-  #isOver(message: RuleMessage, isHit: boolean | undefined): boolean | undefined {
+  #shouldClear(message: RuleMessage, isHit: boolean | undefined): boolean | undefined {
     const { clear, times } = this.#plan;
     if (clear !== undefined) return clear(message);
     return isHit === undefined ? undefined : !isHit && times === undefined;
@@ -299,9 +306,9 @@ export class AlarmMachine {
   #waitsToClear(state: KeyState, message: RuleMessage, timeMs: number): boolean {
     const { clearForMs } = this.#plan;
     if (clearForMs === undefined) return false;
-    measure(state, clearForMs, message);
+    computeWait(state, clearForMs, message);
     state.holdsMs ??= timeMs;
-    state.cause = toKept(message);
+    state.cause = toStoredMessage(message);
     return timeMs < endOfWait(state, state.holdsMs, clearForMs);
   }
 
@@ -309,7 +316,7 @@ export class AlarmMachine {
    * Handles a wait that started before its length was computed: for a row of a table, or under an earlier version of
    * the rule. Computes the length now, or cancels the wait if that fails. Returns false for any other wait.
    */
-  #measuresLate(state: KeyState, message: RuleMessage): boolean {
+  #computeMissingWait(state: KeyState, message: RuleMessage): boolean {
     const { forMs, clearForMs, silentMs } = this.#plan;
     const [wait, sinceMs] =
       state.alarm?.active === true ? [clearForMs, state.holdsMs] : [forMs ?? silentMs, state.holdsMs ?? state.heardMs];
@@ -323,18 +330,18 @@ export class AlarmMachine {
    * Updates the `for` wait, and returns true if the alarm must be raised now. `hit` is the event if `raise` is true for
    * it.
    */
-  #isRaised(state: KeyState, hit: RuleMessage | undefined, timeMs: number): boolean {
+  #shouldRaise(state: KeyState, hit: RuleMessage | undefined, timeMs: number): boolean {
     const { forMs, times } = this.#plan;
     const isHit = hit !== undefined;
     if (forMs === undefined) return isHit && (state.hits?.length ?? 1) >= (times?.count ?? 1);
-    if (isHit) measure(state, forMs, hit);
+    if (isHit) computeWait(state, forMs, hit);
     else state.waitMs = undefined;
     state.holdsMs = isHit ? (state.holdsMs ?? timeMs) : undefined;
     if (!isHit && state.alarm === undefined) state.cause = undefined;
     return timeMs >= endOfWait(state, state.holdsMs, forMs);
   }
 
-  #judgeSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
+  #evaluateSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
     const severity = this.#plan.severity(message, alarm.severity);
     if (severity === alarm.severity) return undefined;
     const muted = alarm.muted ?? this.#effects.findMute?.(state, nowMs);
@@ -351,8 +358,8 @@ export class AlarmMachine {
    * Announces the change that the mute suppressed. The delay of the next escalation restarts, because nobody was
    * notified during the mute.
    */
-  #endMute(state: KeyState, held: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
-    const { muted: _ended, unannounced, ...alarm } = held;
+  #endMute(state: KeyState, mutedAlarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+    const { muted: _ended, unannounced, ...alarm } = mutedAlarm;
     const { escalateMs } = this.#plan;
     state.toldMs = nowMs;
     if (escalateMs.length > 0) state.unseenMs = nowMs - (escalateMs[(alarm.escalation ?? 0) - 1] ?? 0);
@@ -397,7 +404,7 @@ export class AlarmMachine {
     state.hits = undefined;
     state.holdsMs = undefined;
     state.unseenMs = undefined;
-    return change(state, toAnswer({ ...alarm, change: 'cleared', active: false }), message, nowMs);
+    return change(state, bypassMute({ ...alarm, change: 'cleared', active: false }), message, nowMs);
   }
 
   #causeOf(state: KeyState): RuleMessage {
@@ -467,7 +474,7 @@ export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): str
  * True if a condition evaluates to `result`. Errors are ignored: a condition may need the average of an empty window,
  * and that is not a mistake in the rule.
  */
-function gives(condition: AlarmPlan['raise'], message: RuleMessage, result: boolean): boolean {
+function evaluatesTo(condition: AlarmPlan['raise'], message: RuleMessage, result: boolean): boolean {
   try {
     return condition?.(message) === result;
   } catch {
@@ -476,11 +483,11 @@ function gives(condition: AlarmPlan['raise'], message: RuleMessage, result: bool
 }
 
 /** Stores the length of a wait in `state.waitMs`, if an expression defines it. */
-function measure(state: KeyState, wait: AlarmWait, message: RuleMessage): void {
+function computeWait(state: KeyState, wait: AlarmWait, message: RuleMessage): void {
   state.waitMs = typeof wait === 'number' ? undefined : wait(message);
 }
 
-/** Returns the deadline of a wait. A wait whose length is not computed yet is due immediately, see `#measuresLate`. */
+/** Returns the deadline of a wait. A wait whose length is not computed yet is due immediately, see `#computeMissingWait`. */
 function endOfWait({ waitMs = 0 }: KeyState, sinceMs: number | undefined, wait: AlarmWait | undefined): number {
   return endOf(sinceMs, typeof wait === 'function' ? waitMs : wait);
 }
@@ -506,16 +513,16 @@ function change(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: numb
  * Removes `muted` if the alarm has been announced: people who were notified of it also learn during a mute that it is
  * acknowledged or cleared.
  */
-function toAnswer(alarm: Alarm): Alarm {
+function bypassMute(alarm: Alarm): Alarm {
   if (alarm.muted === undefined || alarm.unannounced === true) return alarm;
-  const { muted: _passed, ...told } = alarm;
-  return told;
+  const { muted: _passed, ...unmuted } = alarm;
+  return unmuted;
 }
 
 /** Records a change that is announced despite a mute. The stored alarm stays muted. */
-function answer(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+function changeBypassingMute(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
   state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
-  return toOutput(toAnswer(state.alarm), message);
+  return toOutput(bypassMute(state.alarm), message);
 }
 
 function toOutput(alarm: Alarm, message: RuleMessage): KeyOutput {

@@ -24,8 +24,8 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
   if (order === undefined) return undefined;
   const { topic } = message;
   const isInDirectory = order[1] > 0 && topic.endsWith('/message/property/report');
-  const saysSomething = order[0] > 0 || order[3] !== undefined;
-  return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, saysSomething && !isInDirectory];
+  const hasOrder = order[0] > 0 || order[3] !== undefined;
+  return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, hasOrder && !isInDirectory];
 }
 
 /** True if both readings are from the same device, and `next` is older than `last`. */
@@ -40,7 +40,7 @@ export function limitArrival(reading: Reading, limitMs: number): Reading {
 }
 
 /** True if `timeMs` shows that the device clock of a key, which had a real date before, has been reset. */
-export function isUnset(state: KeyState, timeMs: number): boolean {
+export function isClockReset(state: KeyState, timeMs: number): boolean {
   return timeMs < unsetBeforeMs && timeMs < newestMs(state) - yearMs;
 }
 
@@ -49,7 +49,7 @@ export function isUnset(state: KeyState, timeMs: number): boolean {
  * advance at about the speed of real time. The timestamps of a backlog advance much faster, and those of a repeated
  * event do not advance.
  */
-export function noteLate(state: KeyState, timeMs: number, nowMs: number): boolean {
+export function recordLateEvent(state: KeyState, timeMs: number, nowMs: number): boolean {
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
   const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
   const isInStep = movedMs > 0 && movedMs <= 2 * passedMs;

@@ -11,26 +11,26 @@ const forgetMs = 3_600_000;
 /** Tracks the topics for which a rule keeps failing, although it may work for all others. */
 export class FailingTopics {
   /** Consecutive failures by topic. A success deletes the entry. */
-  readonly #runs: BoundedMap<string, { readonly count: number; readonly lastMs: number }>;
+  readonly #streaks: BoundedMap<string, { readonly count: number; readonly lastMs: number }>;
 
   /**
    * Beyond `topicsMax`, the topic with the oldest failure is evicted. The remaining topics still reveal the problem.
    */
   constructor(topicsMax: number) {
-    this.#runs = new BoundedMap(topicsMax);
+    this.#streaks = new BoundedMap(topicsMax);
   }
 
   failed(topic: string, nowMs: number): void {
-    this.#runs.set(topic, { count: (this.#runs.get(topic)?.count ?? 0) + 1, lastMs: nowMs });
+    this.#streaks.set(topic, { count: (this.#streaks.get(topic)?.count ?? 0) + 1, lastMs: nowMs });
   }
 
   succeeded(topic: string): void {
-    if (this.#runs.size > 0) this.#runs.delete(topic);
+    if (this.#streaks.size > 0) this.#streaks.delete(topic);
   }
 
   /** True if the last event on this topic failed. */
   has(topic: string): boolean {
-    return this.#runs.get(topic) !== undefined;
+    return this.#streaks.get(topic) !== undefined;
   }
 
   /**
@@ -38,7 +38,7 @@ export class FailingTopics {
    * total.
    */
   list(nowMs: number): readonly string[] {
-    const runs = [...this.#runs].filter(([, { lastMs }]) => nowMs - lastMs < forgetMs);
-    return runs.reduce((sum, [, { count }]) => sum + count, 0) < failuresMin ? [] : runs.map(([topic]) => topic);
+    const streaks = [...this.#streaks].filter(([, { lastMs }]) => nowMs - lastMs < forgetMs);
+    return streaks.reduce((sum, [, { count }]) => sum + count, 0) < failuresMin ? [] : streaks.map(([topic]) => topic);
   }
 }

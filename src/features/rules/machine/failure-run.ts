@@ -17,13 +17,13 @@ const quietMs = 3_600_000;
  * Detects whether about half or more of the recent attempts have failed. Successes need no call: each method takes
  * `tries`, the total number of attempts so far.
  */
-export class FailureRun {
+export class FailureStreak {
   #failures = 0;
   /** Total number of attempts before the current streak began. */
   #triesBefore = 0;
   /** Total number of attempts at the last failure. */
-  #triesAtLast = 0;
-  #lastAtMs = 0;
+  #triesAtLastFailure = 0;
+  #lastFailureMs = 0;
 
   /** Records a failed attempt. */
   add(tries: number, nowMs: number): void {
@@ -32,7 +32,7 @@ export class FailureRun {
       [this.#failures, this.#triesBefore] = [this.#failures / 2, (this.#triesBefore + tries) / 2];
     }
     this.#failures += 1;
-    [this.#triesAtLast, this.#lastAtMs] = [tries, nowMs];
+    [this.#triesAtLastFailure, this.#lastFailureMs] = [tries, nowMs];
   }
 
   /**
@@ -40,12 +40,12 @@ export class FailureRun {
    * failure.
    */
   isFailing(tries: number, nowMs: number): boolean {
-    if (tries > this.#triesAtLast && nowMs - this.#lastAtMs >= recoveryMs) return false;
-    return this.#failures >= failuresMin && nowMs - this.#lastAtMs < quietMs && !this.#hasEnded(tries, nowMs);
+    if (tries > this.#triesAtLastFailure && nowMs - this.#lastFailureMs >= recoveryMs) return false;
+    return this.#failures >= failuresMin && nowMs - this.#lastFailureMs < quietMs && !this.#hasEnded(tries, nowMs);
   }
 
   #hasEnded(tries: number, nowMs: number): boolean {
     if (this.#failures === 0 || tries - this.#triesBefore > 2 * (this.#failures + 1)) return true;
-    return tries - this.#triesAtLast >= failuresMin && nowMs - this.#lastAtMs >= recoveryMs;
+    return tries - this.#triesAtLastFailure >= failuresMin && nowMs - this.#lastFailureMs >= recoveryMs;
   }
 }

@@ -73,17 +73,17 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   state.skewMs = readNumber(reader, 0);
   state.serial = readNumber(reader, 0);
   for (let left = reader.u8(); left > 0; left -= 1) state.windows.push(readWindow(reader, usedMs));
-  if (!reader.ok || bytes[0] !== recordVersion) throw damaged(key);
+  if (!reader.ok || bytes[0] !== recordVersion) throw corruptRecordError(key);
   if (reader.remaining === 0) return state;
   const values = codec.decode(reader.rest());
-  if (!isValues(values)) throw damaged(key);
+  if (!isValues(values)) throw corruptRecordError(key);
   [, state.readings, state.hits, state.previous, state.published, state.event, state.cause, state.alarm, state.ended] =
     values;
   const [lists] = values;
   for (const [index, window] of state.windows.entries()) window.values = lists[index];
   const order = lists[state.windows.length];
   if (order === undefined) return state;
-  if (!isEventOrder(order)) throw damaged(key);
+  if (!isEventOrder(order)) throw corruptRecordError(key);
   [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs] = order;
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
@@ -121,7 +121,7 @@ function isEventOrder(value: unknown): value is EventOrder {
   return Array.isArray(value) && value.length >= 3 && (value[0] === undefined || Array.isArray(value[0]));
 }
 
-function damaged(key: string): ClusterError {
+function corruptRecordError(key: string): ClusterError {
   return new ClusterError('invalid-value', `the state of the key ${key} is damaged, or a later release wrote it`);
 }
 

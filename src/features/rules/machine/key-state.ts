@@ -185,6 +185,6 @@ function weighData(value: unknown, leftBytes: number): number {
  * Returns a message in the form in which a key stores it. An oversized value is replaced by null, because the event
  * must still count.
  */
-export function toKept(message: RuleMessage): RuleMessage {
+export function toStoredMessage(message: RuleMessage): RuleMessage {
   return weigh(message.value) > valueBytesMax ? { ...message, value: null } : message;
 }

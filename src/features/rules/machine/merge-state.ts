@@ -21,13 +21,13 @@ export interface MergedState {
  * the newest event wins. Alarms are merged from all sides.
  */
 export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedState | undefined {
-  const lacks = ({ isPartial }: StateSide): number => Number(isPartial && needsPast(plan));
-  const age = ({ state: left }: StateSide, { state: right }: StateSide): number =>
+  const partialRank = ({ isPartial }: StateSide): number => Number(isPartial && needsHistory(plan));
+  const compareAge = ({ state: left }: StateSide, { state: right }: StateSide): number =>
     compareReadings(left, right) || right.usedMs - left.usedMs;
-  const ranked = sides.toSorted((left, right) => lacks(left) - lacks(right) || age(left, right));
+  const ranked = sides.toSorted((left, right) => partialRank(left) - partialRank(right) || compareAge(left, right));
   const [state, ...others] = ranked.map((side) => side.state);
   if (state === undefined) return undefined;
-  const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsPast(plan)) || hasCounted(other));
+  const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsHistory(plan)) || hasCounted(other));
   const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
   // A running `clearFor` wait must not turn into a `for` wait.
@@ -44,7 +44,7 @@ function compareReadings({ reading: left }: KeyState, { reading: right }: KeySta
  * True if the state depends on earlier events. A `silent` alarm and a schedule depend only on their last event, so a
  * side that started later misses nothing.
  */
-export function needsPast({ alarm, nextAt }: RulePlan): boolean {
+export function needsHistory({ alarm, nextAt }: RulePlan): boolean {
   return alarm?.silentMs === undefined && nextAt === undefined;
 }
 
@@ -53,28 +53,28 @@ function hasCounted({ windows, held, hits, holdsMs }: KeyState): boolean {
   return windows.length > 0 || (held ?? hits ?? holdsMs) !== undefined;
 }
 
-/** Merges the alarm of `other` into `stays`, the winning state, after both sides of a partition changed a key. */
-export function mergeAlarms(stays: KeyState, other: KeyState): void {
-  const { alarm: ours } = stays;
+/** Merges the alarm of `other` into `winner`, the winning state, after both sides of a partition changed a key. */
+export function mergeAlarms(winner: KeyState, other: KeyState): void {
+  const { alarm: ours } = winner;
   const { alarm: theirs } = other;
-  const isOlder = stays.usedMs < other.usedMs;
+  const isOlder = winner.usedMs < other.usedMs;
   if (theirs === undefined) return;
   if (ours?.id === theirs.id) {
-    stays.alarm = mergeSame(ours, theirs);
+    winner.alarm = mergeSame(ours, theirs);
     // Only one side knows that the alarm has cleared.
-    if (ours.active !== theirs.active) announceEnd(stays, stays.alarm);
+    if (ours.active !== theirs.active) announceEnd(winner, winner.alarm);
     return;
   }
   if (!theirs.active) {
-    if (isOlder && theirs.atMs > stays.usedMs) endOwn(stays);
+    if (isOlder && theirs.atMs > winner.usedMs) endOwn(winner);
     return;
   }
-  const wasHeard = stays.heardMs !== undefined && stays.usedMs > other.usedMs;
-  if (wasHeard || (ours !== undefined && (ours.active || (!isOlder && ours.atMs > theirs.raisedMs)))) {
-    announceEnd(stays, theirs);
+  const wasSeenLater = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
+  if (wasSeenLater || (ours !== undefined && (ours.active || (!isOlder && ours.atMs > theirs.raisedMs)))) {
+    announceEnd(winner, theirs);
     return;
   }
-  Object.assign(stays, {
+  Object.assign(winner, {
     alarm: theirs,
     cause: other.cause,
     toldMs: other.toldMs,

@@ -31,7 +31,7 @@ export function toIncreases(
       earlierStep: readings[4 * length + index],
     };
     const wrong = undo(meter, reading);
-    if (wrong !== 0) takeBack(state, index, wrong, timeMs);
+    if (wrong !== 0) subtractUsage(state, index, wrong, timeMs);
     inputs[index] = advance(meter, reading);
     readings[index] = meter.from;
     readings[length + index] = meter.step;
@@ -45,7 +45,7 @@ export function toIncreases(
  * Subtracts the usage of a wrong reading from the open windows. A window that began after that reading has counted
  * nothing yet, and stays at 0.
  */
-function takeBack({ windows }: KeyState, index: number, use: number, timeMs: number): void {
+function subtractUsage({ windows }: KeyState, index: number, usage: number, timeMs: number): void {
   const at = 2 * index + 1;
-  for (const { endMs, numbers } of windows) if (endMs > timeMs) numbers[at] = Math.max(0, (numbers[at] ?? 0) - use);
+  for (const { endMs, numbers } of windows) if (endMs > timeMs) numbers[at] = Math.max(0, (numbers[at] ?? 0) - usage);
 }

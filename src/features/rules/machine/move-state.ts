@@ -18,10 +18,10 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   if (state.eventMs !== undefined) state.eventMs += shiftMs;
   if (state.holdsMs !== undefined) state.holdsMs += shiftMs;
   state.hits &&= state.hits.map((hitMs) => hitMs + shiftMs);
-  const isRound = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
+  const isAligned = plan.nextAt !== undefined || plan.window?.calendar !== undefined;
   // Aligned times are shifted only for a large step back. Otherwise a clock that was far ahead would stall the key
   // until the correct clock catches up.
-  if (isRound && shiftMs > -behindMsMax) return;
+  if (isAligned && shiftMs > -behindMsMax) return;
   if (state.closedMs !== undefined) state.closedMs += shiftMs;
   for (const window of state.windows) {
     window.startMs += shiftMs;

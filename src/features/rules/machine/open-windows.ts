@@ -12,11 +12,11 @@ export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, 
   const { windows } = state;
   // Events can be out of order only in a rule with `time`.
   const newestMs = state.skewMs === undefined ? timeMs : (state.eventMs = Math.max(state.eventMs ?? timeMs, timeMs));
-  const isBehind = timeMs < newestMs;
-  toIncreases(aggregates, state, inputs, { timeMs, isBehind });
+  const isOutOfOrder = timeMs < newestMs;
+  toIncreases(aggregates, state, inputs, { timeMs, isBehind: isOutOfOrder });
   if (calendar === undefined) {
     const window = extendWindow(plan, windows, timeMs);
-    return addInputs(aggregates, window, inputs, isBehind && newestMs < window.endMs);
+    return addInputs(aggregates, window, inputs, isOutOfOrder && newestMs < window.endMs);
   }
   let fits = true;
   let index = 0;
@@ -27,7 +27,7 @@ export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, 
       window = createWindow(plan, startMs, endMs);
       windows.splice(index, 0, window);
     }
-    fits = addInputs(aggregates, window, inputs, isBehind && newestMs < endMs) && fits;
+    fits = addInputs(aggregates, window, inputs, isOutOfOrder && newestMs < endMs) && fits;
   }
   return fits;
 }

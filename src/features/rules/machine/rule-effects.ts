@@ -1,7 +1,7 @@
 import type { RuleMessage } from '../api.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { KeyState } from './key-state.js';
-import type { Raise, RulePlan } from './rule-plan.js';
+import type { RaiseContext, RulePlan } from './rule-plan.js';
 
 /** A message for the actions of a stateful rule. */
 export interface KeyOutput extends RuleMessage {
@@ -45,7 +45,7 @@ export interface RuleEffects {
   /** Finds the value for `Alarm.device`. If `cause` is undefined, the device must follow from the key alone. */
   readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
   /** Finds the model of a product. If undefined, the reason of an alarm has no titles and units. */
-  readonly findModel?: Raise['findModel'];
+  readonly findModel?: RaiseContext['findModel'];
   /**
    * Returns the deadline of a wait for a device, extended by the downtime of the cluster. If undefined, the deadline is
    * `dueMs`.

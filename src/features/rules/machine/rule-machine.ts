@@ -4,9 +4,17 @@ import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
-import { findReading, isOlderReading, isUnset, limitArrival, newestMs, noteLate } from './device-clock.js';
+import { findReading, isOlderReading, isClockReset, limitArrival, newestMs, recordLateEvent } from './device-clock.js';
 import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
-import { type HeldEvent, KeyState, type OpenWindow, type Reading, toKept, valueBytesMax, weigh } from './key-state.js';
+import {
+  type HeldEvent,
+  KeyState,
+  type OpenWindow,
+  type Reading,
+  toStoredMessage,
+  valueBytesMax,
+  weigh,
+} from './key-state.js';
 import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
 import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
@@ -58,7 +66,7 @@ export class RuleMachine {
       if (outcome !== 'filtered') this.#effects.worked?.(event);
       return outcome;
     }
-    if (this.#alarm !== undefined) return this.#judge(this.#alarm, state, event, timeMs);
+    if (this.#alarm !== undefined) return this.#evaluateAlarm(this.#alarm, state, event, timeMs);
     return this.#filter(state, event, timeMs);
   }
 
@@ -93,9 +101,9 @@ export class RuleMachine {
   }
 
   /** Acknowledges or clears the alarm of a key on behalf of a user. Throws `not-found`. */
-  request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
+  request(state: KeyState, action: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
     if (this.#alarm === undefined) throw new ClusterError('not-found', `rule ${this.plan.name} has no alarm`);
-    this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
+    this.#fire(state, this.#alarm.request(state, action, request, nowMs));
   }
 
   /** Returns the alarm of a key with its current mute, as it appears in a list. */
@@ -135,20 +143,20 @@ export class RuleMachine {
    */
   #filter(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
-    let lacks = false;
+    let isMissingProperty = false;
     try {
       if (this.#passes(state, event, timeMs)) return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
-      lacks = this.#needsOrder && this.plan.isMissingProperty(event, undefined);
+      isMissingProperty = this.#needsOrder && this.plan.isMissingProperty(event, undefined);
       return 'filtered';
     } catch (error) {
-      lacks = this.plan.isMissingProperty(event, error);
+      isMissingProperty = this.plan.isMissingProperty(event, error);
       throw error;
     } finally {
-      if (lacks) [state.previous, state.eventMs] = [previous, eventMs];
+      if (isMissingProperty) [state.previous, state.eventMs] = [previous, eventMs];
     }
   }
 
-  #judge(alarm: AlarmMachine, state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
+  #evaluateAlarm(alarm: AlarmMachine, state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
     const reading = this.plan.ordersReadings ? findReading(event, nowMs) : undefined;
     if (reading !== undefined && this.#isOlder(state, reading)) return 'late';
@@ -168,13 +176,13 @@ export class RuleMachine {
       state.eventMs = eventMs;
     }
     if (result === 'filtered') return result;
-    this.#noteUnknown(event, alarm.wouldCount(state, event));
+    this.#reportUnknown(event, alarm.wouldCount(state, event));
     if (missing === undefined) this.#effects.count('unknown');
     else this.#effects.lacked?.(missing);
     return 'held';
   }
 
-  #noteUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
+  #reportUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
     if (wouldCount === undefined) this.#effects.unjudged?.();
     else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.ignored?.(event);
   }
@@ -192,7 +200,7 @@ export class RuleMachine {
     // No gateway has validated the time of the last reading, and the clock of the node that accepted it was ahead.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];
-    if (!isUnset(state, timeMs) && !noteLate(state, timeMs, nowMs)) return true;
+    if (!isClockReset(state, timeMs) && !recordLateEvent(state, timeMs, nowMs)) return true;
     this.#effects.behind(state.key, timeMs);
     state.reading = state.lateRun = undefined;
     return false;
@@ -223,7 +231,7 @@ export class RuleMachine {
     }
     // Without a window, any out-of-order event is late, because an old reading would undo a newer one.
     const isLate = givenMs < ((this.plan.window === undefined ? state.eventMs : state.closedMs) ?? givenMs);
-    if (isUnset(state, givenMs) || (isLate && noteLate(state, givenMs, nowMs))) {
+    if (isClockReset(state, givenMs) || (isLate && recordLateEvent(state, givenMs, nowMs))) {
       this.#effects.behind(state.key, givenMs);
       return Math.max(nowMs, newestMs(state));
     }
@@ -251,7 +259,7 @@ export class RuleMachine {
   #matches(event: RuleEvent): boolean {
     const { where, evaluatedWhere } = this.plan;
     const passes = where === undefined || where(event);
-    if (passes === undefined) this.#noteUnknown(event, evaluatedWhere?.(event));
+    if (passes === undefined) this.#reportUnknown(event, evaluatedWhere?.(event));
     if (passes !== true) return false;
     this.#effects.count('matched');
     return true;
@@ -273,7 +281,13 @@ export class RuleMachine {
     }
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
     else if (!this.#passes(state, event, timeMs)) return 'filtered';
-    else hold(state, timeMs, readInputs(plan.aggregates, event), this.#mustKeep(event) ? toKept(event) : undefined);
+    else
+      hold(
+        state,
+        timeMs,
+        readInputs(plan.aggregates, event),
+        this.#mustStoreEvent(event) ? toStoredMessage(event) : undefined,
+      );
     this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
     return 'held';
   }
@@ -281,16 +295,16 @@ export class RuleMachine {
   /** Releases the held events up to the key time `untilMs` to their windows. */
   #release(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
     for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
-      const [timeMs, , inputs, kept] = held;
+      const [timeMs, , inputs, storedEvent] = held;
       try {
-        if (inputs === undefined && kept !== undefined) {
-          const event = { ...kept, variables: undefined };
+        if (inputs === undefined && storedEvent !== undefined) {
+          const event = { ...storedEvent, variables: undefined };
           if (!this.#passes(state, event, timeMs)) continue;
           held = [timeMs, 0, readInputs(plan.aggregates, event), event];
         }
         if (this.#add(state, plan, held, nowMs)) this.#fireWindow(state, plan, nowMs);
       } catch (error) {
-        this.#effects.failed(error, kept ?? keyToMessage(this.plan, state.key));
+        this.#effects.failed(error, storedEvent ?? keyToMessage(this.plan, state.key));
       }
     }
   }
@@ -303,7 +317,7 @@ export class RuleMachine {
     const { 0: timeMs, 2: inputs = [], 3: event } = held;
     if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
     const isNewest = state.event === undefined || state.skewMs === undefined || timeMs === state.eventMs;
-    if (event !== undefined && isNewest && this.#mustKeep(event)) state.event = toKept(event);
+    if (event !== undefined && isNewest && this.#mustStoreEvent(event)) state.event = toStoredMessage(event);
     if (state.windows.length > windowsMax) this.#fireWindow(state, plan, nowMs);
     const full = plan.count === Infinity ? undefined : state.windows.find(({ count }) => count >= plan.count);
     if (full === undefined) return false;
@@ -313,7 +327,7 @@ export class RuleMachine {
   }
 
   /** True if the last event of a window must be stored: expressions use it, or the alarm takes its tenant from it. */
-  #mustKeep(event: RuleMessage): boolean {
+  #mustStoreEvent(event: RuleMessage): boolean {
     return this.plan.keeps.event || (this.#alarm !== undefined && findEventTenant(this.plan, event) !== undefined);
   }
 
@@ -387,17 +401,17 @@ export class RuleMachine {
   }
 
   /**
-   * Applies the `everyMs` throttle and `select`, and assigns the id of the output. `roundMs` is a calendar time that
+   * Applies the `everyMs` throttle and `select`, and assigns the id of the output. `alignedMs` is a calendar time that
    * identifies this output, and that every owner of the key would compute alike.
    */
-  #select(state: KeyState, message: RuleMessage, nowMs: number, roundMs?: number): KeyOutput | undefined {
+  #select(state: KeyState, message: RuleMessage, nowMs: number, alignedMs?: number): KeyOutput | undefined {
     const { name, everyMs, select, keeps } = this.plan;
     if (everyMs !== undefined && nowMs - (state.toldMs ?? -Infinity) < everyMs) return undefined;
     const output = select === undefined ? (message.output ?? message.value) : select(message);
     if (keeps.published) state.published = checkSize('published', output);
     if (everyMs !== undefined) state.toldMs = nowMs;
-    if (roundMs === undefined) state.serial = (state.serial ?? 0) + 1;
-    return { ...message, id: `${name}/${state.key}/${roundMs ?? `${nowMs}-${state.serial}`}`, output };
+    if (alignedMs === undefined) state.serial = (state.serial ?? 0) + 1;
+    return { ...message, id: `${name}/${state.key}/${alignedMs ?? `${nowMs}-${state.serial}`}`, output };
   }
 
   #emit(state: KeyState, output: KeyOutput | undefined, otherwise: RuleOutcome): RuleOutcome {

@@ -88,7 +88,7 @@ export interface TotalPlan {
 export type AlarmWait = number | RuleValue<number>;
 
 /** The inputs from which `AlarmPlan.explain` describes a raised alarm. */
-export interface Raise {
+export interface RaiseContext {
   readonly rule: string;
   readonly message: RuleMessage;
   /** The length of `for` or `silent`. */
@@ -133,12 +133,12 @@ export interface AlarmPlan {
   /** Delay from the raise to each escalation, in ascending order. */
   readonly escalateMs: readonly number[];
   /** Describes why an alarm is raised. */
-  readonly explain: (raise: Raise) => Pick<Alarm, 'reason' | 'readings'>;
+  readonly explain: (raise: RaiseContext) => Pick<Alarm, 'reason' | 'readings'>;
   /**
-   * Computes the severity. It does not drop below the current one (`present`) while the condition of that severity is
+   * Computes the severity. It does not drop below the current one (`current`) while the condition of that severity is
    * unknown.
    */
-  readonly severity: (message: RuleMessage, present?: AlarmSeverity) => AlarmSeverity;
+  readonly severity: (message: RuleMessage, current?: AlarmSeverity) => AlarmSeverity;
 }
 
 /** The key of a rule without `each`. */

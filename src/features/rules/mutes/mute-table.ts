@@ -33,7 +33,7 @@ export class MuteTable {
   /** The records that are not tombstones, by tenant and then by id. */
   readonly #open = new Map<string | undefined, Map<string, MuteRecord>>();
   /** By mute id, the rules with an alarm on this node that the mute has matched. */
-  readonly #users = new Map<string, Set<string>>();
+  readonly #matchedRules = new Map<string, Set<string>>();
   readonly #hasLabel: HasLabel;
 
   constructor(hasLabel: HasLabel) {
@@ -73,10 +73,10 @@ export class MuteTable {
   checkCapacity(mute: Mute): void {
     const { tenant } = mute;
     const open = [...(this.#open.get(tenant)?.values() ?? []), mute];
-    const most = tenant === undefined ? limits.operator : limits.tenant;
-    if (open.length > most) throw refusal(`there are ${most} mutes already: end one`);
+    const max = tenant === undefined ? limits.operator : limits.tenant;
+    if (open.length > max) throw refusal(`there are ${max} mutes already: end one`);
     if (toLabels(open).length > limits.labels) throw refusal(`mutes name ${limits.labels} labels already: end one`);
-    if ((this.#owners.get(tenant)?.size ?? 0) >= most * limits.endedFactor) {
+    if ((this.#owners.get(tenant)?.size ?? 0) >= max * limits.endedFactor) {
       throw refusal('too many mutes were ended before their time: wait until their windows are over');
     }
   }
@@ -94,13 +94,13 @@ export class MuteTable {
 
   /** Removes and returns the expired records. */
   sweep(nowMs: number): readonly MuteRecord[] {
-    const over = this.records.filter(({ untilMs }) => untilMs <= nowMs);
-    for (const record of over) {
+    const expired = this.records.filter(({ untilMs }) => untilMs <= nowMs);
+    for (const record of expired) {
       remove(this.#owners, record);
       remove(this.#open, record);
-      this.#users.delete(record.id);
+      this.#matchedRules.delete(record.id);
     }
-    return over;
+    return expired;
   }
 
   /**
@@ -108,8 +108,8 @@ export class MuteTable {
    * matches fewer devices.
    */
   takeMatchedRules(mutes: readonly Mute[]): readonly string[] {
-    const rules = mutes.flatMap(({ id }) => Array.from(this.#users.get(id) ?? []));
-    for (const { id } of mutes) this.#users.delete(id);
+    const rules = mutes.flatMap(({ id }) => Array.from(this.#matchedRules.get(id) ?? []));
+    for (const { id } of mutes) this.#matchedRules.delete(id);
     return rules;
   }
 
@@ -123,19 +123,19 @@ export class MuteTable {
       const owners = tenant === undefined ? [undefined] : [undefined, tenant];
       const tables = owners.flatMap((owner) => this.#open.get(owner) ?? []);
       const all = tables.flatMap((own) => (id === undefined ? Array.from(own.values()) : (own.get(id) ?? [])));
-      const present = all.filter((one) => one.fromMs <= atMs && atMs < one.untilMs && (one.rule ?? rule) === rule);
+      const active = all.filter((one) => one.fromMs <= atMs && atMs < one.untilMs && (one.rule ?? rule) === rule);
       // Once a mute has matched a key, only its label can stop matching.
-      const isSure = id !== undefined && present[0]?.label === undefined;
-      const device = !isSure && present.some(namesDevices) ? findDevice(state) : undefined;
+      const isSure = id !== undefined && active[0]?.label === undefined;
+      const device = !isSure && active.some(namesDevices) ? findDevice(state) : undefined;
       // If the label is unknown, the alarm stays as it is: a muted alarm stays muted, and a new one is announced.
-      const held = isSure ? present : present.filter((one) => this.#selects(one, device) ?? id !== undefined);
-      const [last] = held.toSorted((left, right) => right.untilMs - left.untilMs);
+      const matching = isSure ? active : active.filter((one) => this.#selects(one, device) ?? id !== undefined);
+      const [last] = matching.toSorted((left, right) => right.untilMs - left.untilMs);
       return last && this.#use(last, rule);
     };
   }
 
   #use({ id, untilMs }: Mute, rule: string): { readonly id: string; readonly untilMs: number } {
-    this.#users.set(id, (this.#users.get(id) ?? new Set<string>()).add(rule));
+    this.#matchedRules.set(id, (this.#matchedRules.get(id) ?? new Set<string>()).add(rule));
     return { id, untilMs };
   }
 

@@ -26,10 +26,10 @@ export class MutedLabels {
   #byTenant = new Map<string | undefined, readonly string[]>();
   #states: BusSubscription | undefined;
   /** Defined only during a scan: the devices that had an event since it began. The scan must not overwrite them. */
-  #newer: Set<string> | undefined;
+  #updatedDuringScan: Set<string> | undefined;
   #reading: Promise<void> = Promise.resolve();
   /** True if the cache may be wrong, so `repair` must scan again. */
-  #isInDoubt = false;
+  #mayBeStale = false;
 
   /** `onLoss` is called when a device may have lost a tracked label. */
   constructor(node: HostNode, onLoss: () => void) {
@@ -57,36 +57,37 @@ export class MutedLabels {
     }
     if (labels.length === 0) {
       this.#states?.stop();
-      [this.#states, this.#newer, this.#devices] = [undefined, undefined, new Map()];
+      [this.#states, this.#updatedDuringScan, this.#devices] = [undefined, undefined, new Map()];
     } else if (hasNew) this.#reading = this.#read();
     return this.#reading;
   }
 
   /** Marks the cache as possibly stale, because events may have been lost. */
   markStale(): void {
-    this.#isInDoubt = true;
+    this.#mayBeStale = true;
   }
 
   /** Reloads the labels if the cache may be stale and no scan is running. */
   repair(): void {
-    if (this.#isInDoubt && this.#labels.length > 0 && this.#newer === undefined) this.#reading = this.#read();
+    if (this.#mayBeStale && this.#labels.length > 0 && this.#updatedDuringScan === undefined)
+      this.#reading = this.#read();
   }
 
   async #read(): Promise<void> {
     const { bus, parts } = this.#node;
     const newer = new Set<string>();
-    const doubt = (): void => this.markStale();
-    const options = { id: 'labels of mutes', onGap: doubt, onDropped: doubt };
-    [this.#newer, this.#isInDoubt] = [newer, false];
+    const markStale = (): void => this.markStale();
+    const options = { id: 'labels of mutes', onGap: markStale, onDropped: markStale };
+    [this.#updatedDuringScan, this.#mayBeStale] = [newer, false];
     try {
       this.#states ??= bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), options);
-      await this.#states.ready({ scope: 'cluster' }).catch(doubt);
+      await this.#states.ready({ scope: 'cluster' }).catch(markStale);
       await outsideCalls(() => this.#readExcept(newer));
     } catch (error) {
       this.markStale();
       parts.logger.info('the labels of mutes were not read; a later round retries', { error });
     }
-    if (this.#newer === newer) this.#newer = undefined;
+    if (this.#updatedDuringScan === newer) this.#updatedDuringScan = undefined;
   }
 
   async #readExcept(newer: ReadonlySet<string>): Promise<void> {
@@ -94,7 +95,7 @@ export class MutedLabels {
     const gone = new Set(this.#devices.keys());
     for (let at = 0; at < labels.length; at += selectorsPerList) {
       for await (const page of eachSelected(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
-        if (this.#newer !== newer) return;
+        if (this.#updatedDuringScan !== newer) return;
         for (const { device, labels: own = {} } of page) {
           gone.delete(device);
           if (!newer.has(device)) this.#set(device, own);
@@ -102,7 +103,7 @@ export class MutedLabels {
       }
     }
     for (const device of gone) if (!newer.has(device)) this.#set(device, {});
-    if (this.#newer !== newer || this.#unread.length === 0) return;
+    if (this.#updatedDuringScan !== newer || this.#unread.length === 0) return;
     this.#unread = [];
     this.#onLoss();
   }
@@ -112,7 +113,7 @@ export class MutedLabels {
     if (device === undefined) return;
     const given = Object.entries(readField(event.value, 'labels') ?? {});
     this.#set(device, Object.fromEntries(given.map(([name, text]) => [name, String(text)])));
-    this.#newer?.add(device);
+    this.#updatedDuringScan?.add(device);
   }
 
   #set(device: string, labels: Labels): void {

@@ -4,7 +4,7 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { Mute, MuteTarget } from '../api/rule-state.js';
-import { findText } from '../state/alarm-requests.js';
+import { findStringField } from '../state/alarm-requests.js';
 
 /** The fields that select the alarms of a mute. */
 export const targetNames = ['rule', 'device', 'product', 'label'] as const;
@@ -17,15 +17,19 @@ export function readMute(given: unknown, id: string, nowMs: number): Mute {
   // Reject unknown fields, because a misspelled one would widen the mute.
   const unknown = Object.keys(given ?? {}).find((name) => !known.has(name));
   if (unknown !== undefined) throw refusal(`a mute has no field ${unknown.slice(0, 64)}`);
-  const [by, note, tenant] = [findText(given, 'by', 256), findText(given, 'note', 1024), findText(given, 'tenant', 24)];
+  const [by, note, tenant] = [
+    findStringField(given, 'by', 256),
+    findStringField(given, 'note', 1024),
+    findStringField(given, 'tenant', 24),
+  ];
   return withoutUndefined({ id, ...readTarget(given), ...readWindow(given, nowMs), by, note, tenant });
 }
 
 function readTarget(given: unknown): MuteTarget {
-  const texts = targetNames.map((name) => findText(given, name, name === 'rule' ? 64 : 600));
-  const [rule, device, product, label] = texts;
-  if (texts.every((text) => text === undefined)) throw refusal('give a rule, a device, a product or a label to mute');
-  if (texts.some((text) => text !== undefined && toOwnName(text) === '')) throw refusal('a name of a mute is empty');
+  const names = targetNames.map((name) => findStringField(given, name, name === 'rule' ? 64 : 600));
+  const [rule, device, product, label] = names;
+  if (names.every((text) => text === undefined)) throw refusal('give a rule, a device, a product or a label to mute');
+  if (names.some((text) => text !== undefined && toOwnName(text) === '')) throw refusal('a name of a mute is empty');
   if (label !== undefined && !isLabelSelector(toOwnName(label))) {
     throw refusal('give the label as name=value, such as site=north');
   }

@@ -10,7 +10,7 @@ import { hostOf } from '../../../host/host-of.js';
 import { eachSelected } from '../../devices/api/device-facts.js';
 import type { Mute, MuteChange } from '../api/rule-state.js';
 import { peersContract } from '../cluster/peers-contract.js';
-import { findText } from '../state/alarm-requests.js';
+import { findStringField } from '../state/alarm-requests.js';
 import { type MuteRecord, MuteTable } from './mute-table.js';
 import { MutedLabels } from './muted-labels.js';
 import { mutesContract } from './mutes-contract.js';
@@ -20,11 +20,11 @@ import { readMute } from './read-mute.js';
 export const mutesTable = 'alarm-mutes-1';
 
 const pageMax = 100;
-const answerMs = 4000;
+const responseTimeoutMs = 4000;
 /** Maximum time that a mute change, or the start of the rules, waits for the devices of a label to be loaded. */
-const labelsMs = 3000;
+const labelsTimeoutMs = 3000;
 /** Delay before waking rules. Rereading the keys of a rule is expensive, so nearby changes share one wake-up. */
-const wakeMs = 500;
+const wakeDelayMs = 500;
 
 /**
  * Replicates the mutes among all nodes with stateful rules, persists them, and serves `mutesContract`. It runs no timer
@@ -50,7 +50,7 @@ export class SharedMutes {
     this.#wake = wake;
     this.#labels = new MutedLabels(node, () => {
       this.#hasLostLabel = true;
-      this.#planWake();
+      this.#scheduleWake();
     });
     this.table = new MuteTable((device, label) => this.#labels.has(device, label));
     this.#map = new GossipedMap<MuteRecord>(node, {
@@ -64,9 +64,10 @@ export class SharedMutes {
       needsDisk: false,
       parse: (json) => JSON.parse(json),
       keyOf: ({ id }) => id,
-      merge: (record) => this.table.merge(record, this.#overMs),
+      merge: (record) => this.table.merge(record, this.#expiryThresholdMs),
       sweep: () => this.#sweep(),
-      send: (peer, record) => node.rpc.client(peersContract).tellMutes([record], { node: peer, timeoutMs: answerMs }),
+      send: (peer, record) =>
+        node.rpc.client(peersContract).tellMutes([record], { node: peer, timeoutMs: responseTimeoutMs }),
       compare: (peer) => this.#compare(peer),
       isIdle: () => this.table.isEmpty,
       onChange: (changes) => this.#onChange(changes),
@@ -85,7 +86,7 @@ export class SharedMutes {
       {
         mute: (request) => this.#mute(request),
         unmute: (request) => this.#unmute(request),
-        list: (request) => this.table.list(findText(request, 'tenant', 24), this.#nowMs),
+        list: (request) => this.table.list(findStringField(request, 'tenant', 24), this.#nowMs),
       },
       { id: 'node' },
     );
@@ -115,12 +116,12 @@ export class SharedMutes {
   #onChange(changes: readonly MuteRecord[]): Promise<void> {
     const rules = this.table.takeMatchedRules(changes.filter(({ isEnded }) => isEnded === true));
     for (const rule of rules) this.#toWake.add(rule);
-    if (rules.length > 0) this.#planWake();
+    if (rules.length > 0) this.#scheduleWake();
     return this.#followLabels();
   }
 
   /** Expiry threshold: a mute that ends before this time is deleted. */
-  get #overMs(): number {
+  get #expiryThresholdMs(): number {
     return Math.floor(dueNowMs(this.#node.parts.clock));
   }
 
@@ -153,7 +154,7 @@ export class SharedMutes {
 
   async #unmute(request: unknown): Promise<MuteChange> {
     const id = readField(request, 'id');
-    const mute = this.table.list(findText(request, 'tenant', 24), this.#nowMs).find((one) => one.id === id);
+    const mute = this.table.list(findStringField(request, 'tenant', 24), this.#nowMs).find((one) => one.id === id);
     if (mute === undefined) throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes');
     const { by: _by, note: _note, ...short } = mute;
     const missing = await this.#map.broadcast({ ...short, isEnded: true });
@@ -163,11 +164,11 @@ export class SharedMutes {
   async #followLabels(): Promise<void> {
     if (this.#isStopped) return;
     const reading = this.#labels.follow(this.table.labels);
-    if (!this.table.isEmpty) await endsInTime(this.#node.parts.clock, labelsMs, reading);
+    if (!this.table.isEmpty) await endsInTime(this.#node.parts.clock, labelsTimeoutMs, reading);
   }
 
   #sweep(): readonly string[] {
-    const over = this.table.sweep(this.#overMs);
+    const over = this.table.sweep(this.#expiryThresholdMs);
     if (over.length > 0) void this.#followLabels();
     return over.map(({ id }) => id);
   }
@@ -183,7 +184,7 @@ export class SharedMutes {
   /** Synchronizes the records with a peer, in both directions. */
   async #compare(node: string): Promise<void> {
     const client = this.#node.rpc.client(peersContract);
-    const options = { node, timeoutMs: answerMs };
+    const options = { node, timeoutMs: responseTimeoutMs };
     const theirs = new Map<string, MuteRecord>();
     let page = await client.readMutes({ after: '', digest: this.table.digest }, options);
     if (page === undefined) return;
@@ -193,17 +194,17 @@ export class SharedMutes {
       const last: string | undefined = page[pageMax - 1]?.id;
       page = last === undefined ? undefined : await client.readMutes({ after: last }, options);
     }
-    const lacking = this.table.records.filter(
+    const missingOnPeer = this.table.records.filter(
       ({ id, isEnded }) => !theirs.has(id) || theirs.get(id)?.isEnded !== isEnded,
     );
-    for (let at = 0; at < lacking.length; at += pageMax) {
-      await client.tellMutes(lacking.slice(at, at + pageMax), options);
+    for (let at = 0; at < missingOnPeer.length; at += pageMax) {
+      await client.tellMutes(missingOnPeer.slice(at, at + pageMax), options);
     }
   }
 
-  #planWake(): void {
+  #scheduleWake(): void {
     const { clock } = this.#node.parts;
-    this.#cancelWake ??= clock.setTimer(after(clock.now(), wakeMs), () => {
+    this.#cancelWake ??= clock.setTimer(after(clock.now(), wakeDelayMs), () => {
       this.#cancelWake = undefined;
       const ofLabels = this.#hasLostLabel ? this.table.list(undefined, 0).filter(hasLabel) : [];
       const rules = new Set([...this.#toWake, ...this.table.takeMatchedRules(ofLabels)]);

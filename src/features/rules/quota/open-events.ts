@@ -4,14 +4,14 @@ import { tenantWaitingMax, tenantWaitingOf } from '../../../cluster/access/tenan
 import type { TenantQuota } from './tenant-quota.js';
 
 /** Limit on the open events of all rules of a tenant. A healthy load stays below it. */
-const keepingMax = 8192;
+const openEventsMax = 8192;
 /** A rule whose oldest open event has this age counts as stuck, and so as a cause of the overload. */
-const oldMs = 1000;
+const stuckAgeMs = 1000;
 /**
  * Number of open events that a rule may always have for each hop count. Otherwise rules that feed each other could
  * deadlock once the tenant exceeds every limit.
  */
-const fewEvents = 4;
+const guaranteedEvents = 4;
 
 class OpenEvent implements Live<OpenEvent> {
   readonly sinceMs: number;
@@ -45,10 +45,10 @@ export class OpenEvents {
    * rules.
    */
   isFull(fillMax: number): boolean {
-    if (this.#ofTenant.count < keepingMax * fillMax) return false;
-    if ((this.#countByFill.get(fillMax) ?? 0) < fewEvents) return false;
+    if (this.#ofTenant.count < openEventsMax * fillMax) return false;
+    if ((this.#countByFill.get(fillMax) ?? 0) < guaranteedEvents) return false;
     const { oldest } = this.#events;
-    return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= oldMs;
+    return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= stuckAgeMs;
   }
 
   /** Registers an event. The returned function MUST be called exactly once, when the event completes. */

@@ -15,7 +15,7 @@ interface TableAccount {
 const entryBytes = 256;
 const keyLengthMax = 64;
 /** How long an id must be retained: a node retries the delivery of a report for this long. */
-const neededMs = 20_000;
+const idRetentionMs = 20_000;
 
 /** Tables of the rules of one tenant. They share one bounded map, which evicts its oldest key. */
 export class SharedTables<Value> {
@@ -40,7 +40,7 @@ export class SharedTables<Value> {
 
   /**
    * Creates a table. Pass `clock` for a table of ids: those are only ever removed by eviction, so an eviction counts as
-   * an overflow only within `neededMs`.
+   * an overflow only within `idRetentionMs`.
    */
   create(clock?: Clock): SharedTable<Value> {
     this.#tableCount += 1;
@@ -64,7 +64,7 @@ export class SharedTables<Value> {
       for (const entry of before) this.#entries.set(...entry);
     }
     if (!this.#entries.has(key)) {
-      const isOldestNeeded = clock === undefined || this.#replaceTime(clock.now()) < neededMs;
+      const isOldestNeeded = clock === undefined || this.#replaceTime(clock.now()) < idRetentionMs;
       if (this.#entries.size >= max && isOldestNeeded) account.overCount += 1;
     }
     this.#entries.set(key, value);

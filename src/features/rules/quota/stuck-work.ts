@@ -8,15 +8,15 @@ export const stuckAfterMs = 10_000;
 /**
  * Maximum number of waits that are aborted per event loop turn. Each creates an error, and its rule reports a failure.
  */
-const endsPerTurn = 128;
+const abortsPerTurn = 128;
 
-const budgetOf = perClock((clock) => new TurnBudget(clock, endsPerTurn));
+const budgetOf = perClock((clock) => new TurnBudget(clock, abortsPerTurn));
 
 /**
  * Resolves when a step may abort its wait. Thousands can time out together, and must neither block the event loop nor
  * use the time slices of their tenant.
  */
-export async function awaitTurnToGiveUp(clock: Clock): Promise<void> {
+export async function awaitTurnToAbort(clock: Clock): Promise<void> {
   const budget = budgetOf(clock);
   if (!budget.take(1)) await budget.runLater(1, () => undefined);
 }

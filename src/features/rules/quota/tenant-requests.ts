@@ -6,7 +6,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { perClock } from '../../../base/time/per-clock.js';
 import { waitFor } from '../../../base/time/waiting.js';
 import type { Concern } from '../../../host/concerns.js';
-import { awaitTurnToGiveUp, stuckAfterMs } from './stuck-work.js';
+import { awaitTurnToAbort, stuckAfterMs } from './stuck-work.js';
 
 /**
  * Maximum number of concurrent requests from the rules of a tenant to one server. A single rule may use all of them.
@@ -82,7 +82,7 @@ export class TenantRequests {
    * Calls `send` once a permit is available, in order of arrival, and settles with its result. Rejects with
    * `deadline-exceeded` or `cancelled` if the request gets no permit.
    */
-  async run<Answer>(tenant: string, request: LimitedRequest, send: () => Promise<Answer>): Promise<Answer> {
+  async run<Result>(tenant: string, request: LimitedRequest, send: () => Promise<Result>): Promise<Result> {
     const { origin, cancel } = request;
     const key = `${tenant} ${origin}`;
     const server: Server = this.#servers.get(key) ?? {
@@ -99,18 +99,18 @@ export class TenantRequests {
     // their permits.
     rule.timeoutMs = Math.max(rule.timeoutMs, request.timeoutMs);
     if (server.openCount < serverRequestsMax || rule.openCount < ruleRequestsMin) countOpen(server, rule, 1);
-    else await this.#waitForPlace(server, rule, request);
-    let isAnswered = true;
+    else await this.#waitForPermit(server, rule, request);
+    let hasResponded = true;
     try {
       await this.#awaitTurn(tenant);
       return await send();
     } catch (error) {
       // Any other error also counts as a response.
       const code = readField(error, 'code');
-      isAnswered = code !== 'deadline-exceeded' && code !== 'cancelled';
+      hasResponded = code !== 'deadline-exceeded' && code !== 'cancelled';
       throw error;
     } finally {
-      if (isAnswered) server.silentSinceMs = rule.silentSinceMs = this.#clock.now();
+      if (hasResponded) server.silentSinceMs = rule.silentSinceMs = this.#clock.now();
       countOpen(server, rule, -1);
       if (rule.openCount < ruleRequestsMin) this.#admit(server, rule.waiting[0]);
       if (server.openCount < serverRequestsMax) this.#admit(server, server.waiting.oldest);
@@ -155,11 +155,11 @@ export class TenantRequests {
    * Waits for a permit. Each response to another request restarts the timeout, because local queueing must not fail
    * requests to a healthy server.
    */
-  async #waitForPlace(server: Server, rule: RuleRequests, { origin, cancel }: LimitedRequest): Promise<void> {
+  async #waitForPermit(server: Server, rule: RuleRequests, { origin, cancel }: LimitedRequest): Promise<void> {
     const { timeoutMs } = rule;
     const clock = this.#clock;
     const waiting = new WaitingRequest(rule);
-    const onPlace = (done: () => void): void => void (waiting.wake = done);
+    const onPermit = (done: () => void): void => void (waiting.wake = done);
     const onCancel = (done: () => void) => cancel.listen(done);
     server.waiting.add(waiting);
     rule.waiting.push(waiting);
@@ -169,11 +169,11 @@ export class TenantRequests {
       restMs > 0 && !cancel.cancelled;
       restMs = server.silentSinceMs + timeoutMs - clock.now()
     ) {
-      await waitFor(clock, restMs, onPlace, onCancel);
+      await waitFor(clock, restMs, onPermit, onCancel);
       if (!waiting.isLive) return;
     }
     this.#endWait(server, waiting);
-    await awaitTurnToGiveUp(clock);
+    await awaitTurnToAbort(clock);
     if (cancel.cancelled) throw new ClusterError('cancelled', 'the rule has stopped before it sent its request');
     throw new ClusterError('deadline-exceeded', `${origin} did not answer earlier requests within ${timeoutMs} ms`);
   }

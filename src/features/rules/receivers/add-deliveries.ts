@@ -4,18 +4,18 @@ import type { Placement } from '../../../state/placement/api.js';
 import type { Alarm, AlarmDelivery, AlarmPage } from '../api/rule-state.js';
 import { createLocalHost } from '../cluster/local-host.js';
 import { receiversOf } from './node-receivers.js';
-import { askDeliveries, queueToRole } from './stored-queue.js';
+import { queryDeliveries, queueToRole } from './stored-queue.js';
 
 /**
  * Adds to each alarm of a page the delivery status of its notifications. A queue that does not respond is skipped, so
  * that it cannot hide an alarm.
  */
 export async function addDeliveries(node: HostNode, placement: Placement, page: AlarmPage): Promise<AlarmPage> {
-  const asked = new Map<string, { readonly receiver: string | undefined; readonly alarms: Alarm[] }>();
+  const queriesByRole = new Map<string, { readonly receiver: string | undefined; readonly alarms: Alarm[] }>();
   const add = (role: string, receiver: string | undefined, alarm: Alarm): void => {
-    const question = asked.get(role) ?? { receiver, alarms: [] };
-    asked.set(role, question);
-    question.alarms.push(alarm);
+    const query = queriesByRole.get(role) ?? { receiver, alarms: [] };
+    queriesByRole.set(role, query);
+    query.alarms.push(alarm);
   };
   for (const alarm of page.alarms) {
     const receivers = receiversOf(node).findReceivers(findTenant(alarm.rule));
@@ -23,13 +23,13 @@ export async function addDeliveries(node: HostNode, placement: Placement, page: 
     add(queueToRole('rule', alarm.rule), undefined, alarm);
   }
   const deps = { placement, codec: createLocalHost(node.parts).codec };
-  const questions = [...asked].filter(([role]) => placement.explain(role, '').owner !== undefined);
-  const answers = await Promise.allSettled(questions.map(([role, { alarms }]) => askDeliveries(deps, role, alarms)));
+  const queries = [...queriesByRole].filter(([role]) => placement.explain(role, '').owner !== undefined);
+  const results = await Promise.allSettled(queries.map(([role, { alarms }]) => queryDeliveries(deps, role, alarms)));
   const found = new Map<Alarm, readonly AlarmDelivery[]>();
-  for (const [at, [, { receiver, alarms }]] of questions.entries()) {
-    const answer = answers[at];
+  for (const [at, [, { receiver, alarms }]] of queries.entries()) {
+    const result = results[at];
     for (const [index, alarm] of alarms.entries()) {
-      const own = answer?.status === 'fulfilled' ? (answer.value[index] ?? []) : [];
+      const own = result?.status === 'fulfilled' ? (result.value[index] ?? []) : [];
       const named = receiver === undefined ? own : own.map((one) => Object.assign({ receiver }, one));
       if (own.length > 0) found.set(alarm, [...(found.get(alarm) ?? []), ...named]);
     }

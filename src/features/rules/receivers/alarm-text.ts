@@ -22,7 +22,7 @@ interface Section {
   readonly alarms: NamedAlarm[];
 }
 
-const changeTexts: Readonly<Record<Alarm['change'], string>> = {
+const changeLabels: Readonly<Record<Alarm['change'], string>> = {
   raised: 'raised',
   repeated: 'still active',
   escalated: 'escalated',
@@ -42,8 +42,8 @@ const gatewaysMax = 3;
 /** Returns a one-line summary of the alarms, such as for the subject of a mail. */
 export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
   const single = findSingle(alarms);
-  if (single !== undefined) return `${cutText(single.lead, 200)} - ${toChange(single.alarm)}`;
-  return cutText(
+  if (single !== undefined) return `${truncateUtf8(single.lead, 200)} - ${toChange(single.alarm)}`;
+  return truncateUtf8(
     toSections(alarms)
       .map((section) => toHead(section))
       .join('; '),
@@ -59,7 +59,7 @@ export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): s
   const single = findSingle(alarms);
   if (single !== undefined) {
     const { lead, alarm } = single;
-    return cutText(`${lead}\n${toChange(alarm)}: ${withDetails(idOf(alarm), alarm)}`, bytesMax);
+    return truncateUtf8(`${lead}\n${toChange(alarm)}: ${withDetails(idOf(alarm), alarm)}`, bytesMax);
   }
   const sections = toSections(alarms);
   let text = '';
@@ -67,19 +67,19 @@ export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): s
     text = sections.flatMap((section) => toLines(section, count)).join('\n');
     if (utf8Length(text) <= bytesMax) break;
   }
-  return cutText(text, bytesMax);
+  return truncateUtf8(text, bytesMax);
 }
 
 /** Truncates a string to at most `bytesMax` bytes of UTF-8, with an ellipsis if it was cut. */
-export function cutText(text: string, bytesMax: number): string {
+export function truncateUtf8(text: string, bytesMax: number): string {
   if (utf8Length(text) <= bytesMax) return text;
-  let [kept, bytes] = ['', utf8Length('…')];
+  let [prefix, bytes] = ['', utf8Length('…')];
   for (const character of text) {
     bytes += utf8Length(character);
     if (bytes > bytesMax) break;
-    kept += character;
+    prefix += character;
   }
-  return `${kept}…`;
+  return `${prefix}…`;
 }
 
 /**
@@ -90,20 +90,23 @@ function findSingle([alarm, other]: readonly NamedAlarm[]):
   | { readonly alarm: NamedAlarm; readonly lead: string }
   | undefined {
   if (alarm?.reason === undefined || other !== undefined) return undefined;
-  return { alarm, lead: escapeControls(withReason(cutText(alarm.displayName ?? idOf(alarm), valueLengthMax), alarm)) };
+  return {
+    alarm,
+    lead: escapeControls(withReason(truncateUtf8(alarm.displayName ?? idOf(alarm), valueLengthMax), alarm)),
+  };
 }
 
 function toChange({ rule, change, active, severity }: Alarm): string {
-  return `${rule} ${changeTexts[change]}${active ? ` (${severity})` : ''}`;
+  return `${rule} ${changeLabels[change]}${active ? ` (${severity})` : ''}`;
 }
 
 function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   const sections = new Map<string, Section>();
   const gateways = new Set(alarms.flatMap((alarm) => findLostGateway(alarm) ?? []));
   // An offline gateway is the root cause, so it comes first, and is named even if the message only counts its children.
-  const placeOf = ({ device, key }: Alarm): number => (gateways.has(device ?? key) ? 0 : 1);
+  const priorityOf = ({ device, key }: Alarm): number => (gateways.has(device ?? key) ? 0 : 1);
   for (const alarm of alarms.toSorted(
-    (left, right) => rankOf(left) - rankOf(right) || placeOf(left) - placeOf(right),
+    (left, right) => rankOf(left) - rankOf(right) || priorityOf(left) - priorityOf(right),
   )) {
     const head = toChange(alarm);
     const section = sections.get(head) ?? { head, alarms: [] };
@@ -141,7 +144,7 @@ function toLines(section: Section, count: number): readonly string[] {
 }
 
 function withReason(name: string, alarm: NamedAlarm): string {
-  const where = [name, cutText(alarm.site ?? '', valueLengthMax)].filter(Boolean).join(', ');
+  const where = [name, truncateUtf8(alarm.site ?? '', valueLengthMax)].filter(Boolean).join(', ');
   return [where, findReasonText(alarm)].filter(Boolean).join(': ');
 }
 
@@ -153,7 +156,7 @@ function withDetails(lead: string, alarm: NamedAlarm): string {
   const { raisedMs, value, active, severity, by, note, earlierCount = 0 } = alarm;
   const earlier = earlierCount === 1 ? '1 earlier alarm that has' : `${earlierCount} earlier alarms that have`;
   const isShown = value !== null && addsToReason(alarm);
-  const shown = isShown && cutText(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
+  const shown = isShown && truncateUtf8(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
   const raised = `raised ${timeToText(raisedMs)}`;
   return escapeControls(
     [
@@ -173,7 +176,7 @@ function withDetails(lead: string, alarm: NamedAlarm): string {
 function nameOf(alarm: NamedAlarm): string {
   const { displayName } = alarm;
   return escapeControls(
-    displayName === undefined ? idOf(alarm) : `${cutText(displayName, valueLengthMax)} (${idOf(alarm)})`,
+    displayName === undefined ? idOf(alarm) : `${truncateUtf8(displayName, valueLengthMax)} (${idOf(alarm)})`,
   );
 }
 

@@ -38,7 +38,9 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
     if (tenant !== undefined && alarms.some(({ rule }) => findTenant(rule) !== tenant)) break;
   }
   if (!isComplete) return;
-  const gone = [...unlisted.values()].flatMap(({ alarm, atMs }) => (alarm?.active === true ? toEnd(alarm, atMs) : []));
+  const gone = [...unlisted.values()].flatMap(({ alarm, atMs }) =>
+    alarm?.active === true ? toCleared(alarm, atMs) : [],
+  );
   for (const rule of new Set(gone.map((alarm) => alarm.rule))) {
     const active = await findActiveKeys(node, rule);
     const ended = gone.filter((alarm) => alarm.rule === rule && active?.has(alarm.key) === false);
@@ -50,7 +52,7 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
  * Creates the `cleared` change for an alarm that is no longer listed. It gets the earliest possible time, so that any
  * real change since then wins.
  */
-function toEnd({ by: _by, note: _note, ...alarm }: Alarm, atMs: number): Alarm {
+function toCleared({ by: _by, note: _note, ...alarm }: Alarm, atMs: number): Alarm {
   return { ...alarm, change: 'cleared', active: false, atMs: atMs + 1, value: null };
 }
 
@@ -59,8 +61,8 @@ function toEnd({ by: _by, note: _note, ...alarm }: Alarm, atMs: number): Alarm {
  * could also mean that all nodes of the rule are down.
  */
 async function findActiveKeys(node: HostNode, rule: string): Promise<ReadonlySet<string> | undefined> {
-  const answers = await node.rpc.callAll(peersContract, 'alarms', { rule, limit: 1 }, { timeoutMs: 2000 });
-  if (!answers.some((answer) => answer.kind === 'value' && answer.value.length > 0)) return undefined;
+  const responses = await node.rpc.callAll(peersContract, 'alarms', { rule, limit: 1 }, { timeoutMs: 2000 });
+  if (!responses.some((response) => response.kind === 'value' && response.value.length > 0)) return undefined;
   const keys = new Set<string>();
   for await (const page of eachPage((after) => activeAlarms(node).list({ rule, after, limit: pageMax }))) {
     if (page.partial) return undefined;

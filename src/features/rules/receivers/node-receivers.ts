@@ -62,7 +62,7 @@ class NodeReceivers implements QueueHost {
     this.#isServed = true;
     this.#host.rpc.register(
       receiversContract,
-      { list: (asked) => this.#list(asked?.tenant), test: ({ name }) => this.#test(name) },
+      { list: (result) => this.#list(result?.tenant), test: ({ name }) => this.#test(name) },
       { id: 'node' },
     );
   }
@@ -84,7 +84,7 @@ class NodeReceivers implements QueueHost {
 }
 
 async function readInfo(name: string, { queue, settings: { type } }: RunningReceiver): Promise<ReceiverInfo> {
-  const [asked] = await Promise.allSettled([queue.summarize()]);
-  if (asked.status === 'rejected') return { name, type, state: 'unknown', waiting: 0, failures: 0 };
-  return { name, type, state: asked.value.failures > 0 ? 'failing' : 'ready', ...asked.value };
+  const [result] = await Promise.allSettled([queue.summarize()]);
+  if (result.status === 'rejected') return { name, type, state: 'unknown', waiting: 0, failures: 0 };
+  return { name, type, state: result.value.failures > 0 ? 'failing' : 'ready', ...result.value };
 }

@@ -23,7 +23,7 @@ const list = defineWire(
 );
 const test = defineWire(service, 'test', call<{ readonly name: string }, ReceiverTest>());
 /** Timeout of a receiver test. It exceeds the maximum `timeout` of a receiver. */
-const testMs = 30_000;
+const testTimeoutMs = 30_000;
 
 /** The CLI and HTTP operations on receivers. */
 export const receiverOperations = [
@@ -58,7 +58,7 @@ export const receiverOperations = [
     tenants: { input: ({ name }, tenant) => ({ name: readName(tenant, name) }), output: findOwn },
     http: 'POST /api/alarms/receivers/test',
     audit: ['name'],
-    answer: (input, { invoke }) => invoke(test, input, { timeoutMs: testMs }),
+    answer: (input, { invoke }) => invoke(test, input, { timeoutMs: testTimeoutMs }),
     relay: (input, request) => request.call(input),
     commands: ['receiver test'],
   }),
@@ -66,7 +66,7 @@ export const receiverOperations = [
     usage: 'receiver test <name>',
     summary: 'send a test message to a receiver; fail if it does not arrive',
     run: async ({ call: ask, print, timeoutMs }, { name }) => {
-      const result = await ask(test, { name }, { timeoutMs: Math.max(timeoutMs, testMs) });
+      const result = await ask(test, { name }, { timeoutMs: Math.max(timeoutMs, testTimeoutMs) });
       const { isSent, node, error = '' } = result;
       if (!isSent) throw new ClusterError('remote', `node ${node} has not reached ${name}: ${error}`);
       print(result, `node ${node} has sent a test message to ${name}`);

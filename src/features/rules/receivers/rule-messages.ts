@@ -16,7 +16,7 @@ import {
   narrowTo,
   placeOf,
   type QueuedMessage,
-  sendPauses,
+  sendBackoff,
   type SendResult,
 } from './machine/message-queue.js';
 import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
@@ -27,7 +27,7 @@ const announceMax = 500;
  * How long a failed message is retried. Retries must end, because a server may deliver a message and still report a
  * failure. The time is shorter without an alarm, because then nothing shows whether an old message is still true.
  */
-const keptMs = { ofAlarm: dayMs, other: 3_600_000 };
+const retentionMs = { ofAlarm: dayMs, other: 3_600_000 };
 
 /**
  * Routes the notifications of one rule: its alarm changes go to the queues of the receivers, and the messages of its
@@ -42,7 +42,7 @@ export class RuleMessages implements StepMessages {
   #steps: NotifySteps | undefined;
   /** The rule's own queue. It exists only while the rule has a `notify` step. */
   #queue: StoredQueue | undefined;
-  #givenUpCount = 0;
+  #droppedCount = 0;
 
   constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor) {
     [this.#rule, this.#tenant, this.#deps, this.#monitor] = [rule, findTenant(rule), deps, monitor];
@@ -62,7 +62,7 @@ export class RuleMessages implements StepMessages {
       codec: host.codec,
       concerns: host.concerns,
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
-      expired: (count) => this.#giveUp(count, 'they could not be sent in time'),
+      expired: (count) => this.#reportDropped(count, 'they could not be sent in time'),
       send: (batch) => this.#sendAgain(batch),
     });
   }
@@ -73,10 +73,10 @@ export class RuleMessages implements StepMessages {
     if (steps.senders.size > 0 || this.#queue === undefined) return this.#queue?.retryNow();
     // Any node may be the first to delete the queue, so each one queries its size first. If the query fails, the owner
     // still logs what it deletes.
-    const [asked] = await Promise.allSettled([this.#queue.summarize()]);
+    const [summary] = await Promise.allSettled([this.#queue.summarize()]);
     await this.stop(true);
-    const count = asked.status === 'fulfilled' ? asked.value.waiting : 0;
-    if (count > 0) this.#giveUp(count, 'the rule no longer has a step notify');
+    const count = summary.status === 'fulfilled' ? summary.value.waiting : 0;
+    if (count > 0) this.#reportDropped(count, 'the rule no longer has a step notify');
   }
 
   async stop(isDeleted: boolean): Promise<void> {
@@ -125,18 +125,18 @@ export class RuleMessages implements StepMessages {
   async failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
     const error = withoutCode(cause.message);
     if (cause.code === 'cancelled') return;
-    if (isLast) return this.#note(given, { outcome: { state: 'failed', failures: 1, error } });
+    if (isLast) return this.#recordOutcome(given, { outcome: { state: 'failed', failures: 1, error } });
     if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
     if (AlarmMessages.of(given.context)?.isCurrent(given.event) === false) return;
     const deferred = readDeferred(cause);
     await this.#queue
       ?.add({
         message: deferred ? narrowTo(this.#toQueued(given), deferred) : this.#toQueued(given),
-        waitMs: sendPauses.backoffMs,
+        waitMs: sendBackoff.backoffMs,
         error,
         retryAfterMs: readRetryAfterMs(cause),
       })
-      .catch((fault: unknown) => this.#monitor.outputFailed(fault, given.event));
+      .catch((addError: unknown) => this.#monitor.outputFailed(addError, given.event));
   }
 
   /**
@@ -145,11 +145,15 @@ export class RuleMessages implements StepMessages {
    */
   sent(given: StepMessage, isForReceiver: boolean): void {
     const sentMs = Math.floor(this.#deps.clock.wallMs());
-    this.#note(given, { outcome: { state: 'sent', failures: 0 }, sentMs, ...(isForReceiver && { alarm: undefined }) });
+    this.#recordOutcome(given, {
+      outcome: { state: 'sent', failures: 0 },
+      sentMs,
+      ...(isForReceiver && { alarm: undefined }),
+    });
   }
 
   /** Stores the outcome of a message in the background, so that a queue without an owner does not delay the step. */
-  #note(given: StepMessage, end: Partial<QueuedMessage>): void {
+  #recordOutcome(given: StepMessage, end: Partial<QueuedMessage>): void {
     if (given.limitKey === undefined && findAlarm(given) === undefined) return;
     this.#queue?.add({ message: { ...this.#toQueued(given), ...end }, waitMs: 0 }).catch((error: unknown) => {
       this.#deps.logger.debug('the outcome of a message is not stored', { rule: this.#rule, error });
@@ -160,15 +164,15 @@ export class RuleMessages implements StepMessages {
    * Reports dropped messages. The status warning omits the reason, because its viewer may not have permission to read
    * rules. A tenant's rule raises no warning, because its mistakes must not fail the operator's `status --check`.
    */
-  #giveUp(count: number, why: string): void {
+  #reportDropped(count: number, why: string): void {
     this.#monitor.outputFailed(new ClusterError('unavailable', `messages of notify were given up (${count}): ${why}`));
-    this.#givenUpCount += count;
+    this.#droppedCount += count;
     if (this.#tenant !== undefined) return;
     this.#deps.host?.concerns?.raise({
       check: 'receiver',
       kind: 'lost',
       subject: `messages of rule ${this.#rule}`,
-      message: `Messages were given up, so people were not told. Messages: ${this.#givenUpCount}.`,
+      message: `Messages were given up, so people were not told. Messages: ${this.#droppedCount}.`,
       remedy: `Read the error with \`scalebus rule info ${this.#rule}\`, and correct the rule or its server.`,
     });
   }
@@ -184,7 +188,7 @@ export class RuleMessages implements StepMessages {
   #toQueued(given: StepMessage): QueuedMessage {
     const { context, text, limitKey, address, joinedBytesMax } = given;
     const { step = '', clock } = context;
-    const { event, target, marks } = toKept(given);
+    const { event, target, marks } = toStored(given);
     const alarm = findAlarm(given);
     return {
       // Of the messages with the same limit key, only the newest is useful.
@@ -194,7 +198,7 @@ export class RuleMessages implements StepMessages {
       share: joinedBytesMax === undefined ? 1 : (utf8Length(text) + 1) / joinedBytesMax,
       atMs: alarm?.atMs ?? clock.wallMs(),
       alarm: alarm && toQueuedAlarm(alarm),
-      untilMs: clock.wallMs() + (alarm === undefined ? keptMs.other : keptMs.ofAlarm),
+      untilMs: clock.wallMs() + (alarm === undefined ? retentionMs.other : retentionMs.ofAlarm),
       content: { text, event, limitKey: limitKey ?? '', marks },
     };
   }
@@ -205,7 +209,7 @@ export class RuleMessages implements StepMessages {
     const { event, limitKey = '', marks = [] } = messages.at(-1)?.content ?? {};
     const text = messages.map(({ content }) => content?.text).join('\n');
     const refuse = (error: string): SendResult => {
-      this.#giveUp(messages.length, error);
+      this.#reportDropped(messages.length, error);
       return { kind: 'refused', error };
     };
     const send = this.#steps?.find(marks)?.send;
@@ -247,7 +251,7 @@ function findAlarm({ context, event }: StepMessage): Alarm | undefined {
  * Returns what a queue stores of the event and the step of a message. The result of an earlier step may be a token, so
  * a variable is stored only if sending needs it.
  */
-function toKept({ context, event }: StepMessage) {
+function toStored({ context, event }: StepMessage) {
   const { step = '', services } = context;
   const { topic, value, headers, source, captures, facts, output, id = services?.createId() ?? '' } = event;
   const steps = must(NotifySteps.of(context), 'the steps of a rule that runs');

@@ -9,7 +9,7 @@ import { endsInTime } from '../../../base/time/waiting.js';
 import { healthOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
-import { hasDirectory, readWholeInfo } from '../../devices/api/device-facts.js';
+import { hasDirectory, readCompleteInfo } from '../../devices/api/device-facts.js';
 import { findDisplayName } from '../../devices/api/display-name.js';
 import { findLabel, findName } from '../../devices/api/device-names.js';
 import type { Alarm } from '../api/rule-state.js';
@@ -19,7 +19,7 @@ import { toTenantServices } from '../cluster/tenant-rules.js';
 import { chatBytesMax } from '../steps/notify-steps.js';
 import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { compareAlarms } from './compare-alarms.js';
-import { alarmsToText, alarmsToTitle, cutText } from './alarm-text.js';
+import { alarmsToText, alarmsToTitle, truncateUtf8 } from './alarm-text.js';
 import { type Batch, keyOf, type SendResult, sortByUrgency } from './machine/message-queue.js';
 import type { ReceiverSettings } from './receiver-settings.js';
 import { bytesMaxOf, type Notice, sendNotice } from './send-notice.js';
@@ -33,13 +33,13 @@ type Labels = Readonly<Record<string, string>>;
  */
 const firstCompareMs = 10_000;
 const compareMs = 300_000;
-const labelsMs = 3000;
+const labelsTimeoutMs = 3000;
 /**
  * Maximum number of display names that are looked up per message. Further alarms show only `product/id`, so that an
  * alarm storm does not overload the directory.
  */
 const displayNamesMax = 50;
-const givenUp = 'mail for deferred addresses is given up';
+const droppedLogLine = 'mail for deferred addresses is given up';
 
 /** One receiver on this node. The instance survives updates of the receiver's settings. */
 export class RunningReceiver {
@@ -66,9 +66,9 @@ export class RunningReceiver {
       concerns: healthOf(host),
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
       textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
-      expired: (count) => logger.warn(givenUp, { receiver: parts.name, count }),
+      expired: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
       routing: {
-        matches: (alarm) => this.#wants(alarm),
+        matches: (alarm) => this.#matchesRoutes(alarm),
         waitMs: () => this.waitMs(),
         loaded: () => this.#compareTimer.set(clock.now() + firstCompareMs),
       },
@@ -111,7 +111,7 @@ export class RunningReceiver {
     );
   }
 
-  async #wants(alarm: Alarm): Promise<boolean> {
+  async #matchesRoutes(alarm: Alarm): Promise<boolean> {
     const routes = this.settings.routes?.filter(
       ({ severity, rule }) =>
         severity?.includes(alarm.severity) !== false && rule?.includes(toOwnName(alarm.rule)) !== false,
@@ -132,8 +132,8 @@ export class RunningReceiver {
     const host = this.#host;
     const device = findName(alarmToDevice(alarm));
     if (device === undefined || !hasDirectory(host)) return {};
-    const reading = Promise.allSettled([outsideCalls(() => readWholeInfo(host, device))]);
-    if (!(await endsInTime(host.parts.clock, labelsMs, reading))) return undefined;
+    const reading = Promise.allSettled([outsideCalls(() => readCompleteInfo(host, device))]);
+    if (!(await endsInTime(host.parts.clock, labelsTimeoutMs, reading))) return undefined;
     const [read] = await reading;
     return read.status === 'fulfilled' ? (read.value.labels ?? {}) : undefined;
   }
@@ -159,7 +159,7 @@ export class RunningReceiver {
   }
 
   #refuse(error: string): SendResult {
-    this.#host.parts.logger.warn(givenUp, { receiver: this.#name, error });
+    this.#host.parts.logger.warn(droppedLogLine, { receiver: this.#name, error });
     return { kind: 'refused', error };
   }
 
@@ -176,8 +176,8 @@ function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<str
   const id = hashId(messages.map((message) => `${keyOf(message)} ${message.atMs}`).join());
   const alarms = messages.flatMap(({ alarm }) => (alarm ? { ...alarm, rule: toOwnName(alarm.rule) } : []));
   const to = messages[0]?.to;
-  const texts = sortByUrgency(messages).flatMap(({ content }) => content?.text ?? []);
-  if (texts.length === 0) {
+  const stepMessages = sortByUrgency(messages).flatMap(({ content }) => content?.text ?? []);
+  if (stepMessages.length === 0) {
     const earlierCounts = new Map(messages.map(({ alarm, earlierCount }) => [alarm?.id, earlierCount]));
     const named = alarms.map((alarm) => ({
       ...alarm,
@@ -194,9 +194,9 @@ function toNotice(receiver: string, { messages }: Batch, labels: ReadonlyMap<str
       toText: (bytesMax) => alarmsToText(named, bytesMax),
     };
   }
-  const text = texts.join('\n');
-  const title = cutText(text.replaceAll(/\s+/g, ' ').trim(), 200);
-  return { id, receiver, to, alarms, title, toText: (bytesMax) => cutText(text, bytesMax) };
+  const text = stepMessages.join('\n');
+  const title = truncateUtf8(text.replaceAll(/\s+/g, ' ').trim(), 200);
+  return { id, receiver, to, alarms, title, toText: (bytesMax) => truncateUtf8(text, bytesMax) };
 }
 
 function hashId(text: string): string {

@@ -7,7 +7,7 @@ import { toJson } from '../../../base/plain-json.js';
 import type { Secrets } from '../../../base/secrets.js';
 import { textToBytes } from '../../../base/text.js';
 import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
-import type { HttpAnswer, RuleServices } from '../api/rule-services.js';
+import type { HttpResponse, RuleServices } from '../api/rule-services.js';
 import type { Alarm } from '../api/rule-state.js';
 import { toRetryAfter } from '../steps/retry-after.js';
 import { UsedSecrets } from '../steps/used-secrets.js';
@@ -34,21 +34,21 @@ export interface SendDeps {
 }
 
 /** The message format of one chat or webhook service. */
-interface Form {
+interface MessageFormat {
   /** Maximum message length, in UTF-8 bytes. */
   readonly bytesMax: number;
   toBody(text: string, notice: Notice, settings: ReceiverSettings): unknown;
   /** Checks the response body for success, for a service that can report a failure with status 200. */
-  isTaken?(answer: unknown): boolean;
+  isTaken?(response: unknown): boolean;
 }
 
 /**
  * Format of DingTalk and WeCom robots. `errcode` is matched in the raw body, because an unrecognized success would be
  * resent forever.
  */
-const robot: Omit<Form, 'bytesMax'> = {
+const robot: Omit<MessageFormat, 'bytesMax'> = {
   toBody: (content) => ({ msgtype: 'text', text: { content } }),
-  isTaken: (answer) => /"errcode"\s*:\s*"?0\b/.test(typeof answer === 'string' ? answer : toJson(answer)),
+  isTaken: (response) => /"errcode"\s*:\s*"?0\b/.test(typeof response === 'string' ? response : toJson(response)),
 };
 
 /** Maximum number of blocks in a Teams card. Each adds about 70 bytes, so the remaining lines share one last block. */
@@ -58,7 +58,7 @@ const teamsBlocksMax = 100;
  * The formats by receiver type. Messages contain device values, so every format prevents them from becoming a disguised
  * link or mentioning a whole channel.
  */
-const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
+const formats: Readonly<Record<Exclude<ReceiverType, 'mail'>, MessageFormat>> = {
   webhook: { bytesMax: 4000, toBody: (text, { receiver, title, alarms }) => ({ receiver, title, text, alarms }) },
   slack: {
     bytesMax: 4000,
@@ -79,12 +79,12 @@ const forms: Readonly<Record<Exclude<ReceiverType, 'mail'>, Form>> = {
       const card = { contentType: 'application/vnd.microsoft.card.adaptive', contentUrl: null, content };
       return { type: 'message', attachments: [card] };
     },
-    isTaken: (answer) => typeof answer !== 'string' || !/HTTP error|delivery failed/i.test(answer),
+    isTaken: (response) => typeof response !== 'string' || !/HTTP error|delivery failed/i.test(response),
   },
   telegram: {
     bytesMax: 4096,
     toBody: (text, _notice, { telegram }) => ({ chat_id: telegram?.chat, message_thread_id: telegram?.thread, text }),
-    isTaken: (answer) => readField(answer, 'ok') === true,
+    isTaken: (response) => readField(response, 'ok') === true,
   },
   dingtalk: { ...robot, bytesMax: 4000 },
   wecom: {
@@ -99,7 +99,7 @@ const mailBytesMax = 500_000;
 
 /** Returns the maximum message length of a receiver type, in UTF-8 bytes. */
 export function bytesMaxOf(type: ReceiverType): number {
-  return type === 'mail' ? mailBytesMax : forms[type].bytesMax;
+  return type === 'mail' ? mailBytesMax : formats[type].bytesMax;
 }
 
 /**
@@ -112,7 +112,7 @@ export async function sendNotice(settings: ReceiverSettings, notice: Notice, dep
   const secrets = new UsedSecrets(services);
   const address = await secrets.resolve(addressOf(settings));
   const tls = await readTls(settings, services);
-  if (type !== 'mail') return post(settings, notice, deps, { url: address, form: forms[type], secrets, ...tls });
+  if (type !== 'mail') return post(settings, notice, deps, { url: address, form: formats[type], secrets, ...tls });
   const { from, to: all, user, password } = must(settings.mail, 'the fields of mail');
   const to = all.filter((one) => notice.to?.includes(one) !== false);
   if (to.length === 0) return undefined;
@@ -128,7 +128,7 @@ async function post(
   settings: ReceiverSettings,
   notice: Notice,
   deps: SendDeps,
-  { form, secrets, ...target }: { url: string; form: Form; secrets: UsedSecrets; tls?: ConnectTls },
+  { form, secrets, ...target }: { url: string; form: MessageFormat; secrets: UsedSecrets; tls?: ConnectTls },
 ): Promise<void> {
   if (!httpUrl.test(target.url) || !URL.canParse(target.url)) {
     throw new ClusterError('invalid-options', `the address of ${settings.type} is not a URL with http:// or https://`);
@@ -145,20 +145,20 @@ async function post(
   const url = key === undefined ? target.url : signForDingTalk(target.url, await resolveHidden(key), deps);
   const body = toJson(form.toBody(notice.toText(form.bytesMax), notice, settings));
   const request = { ...target, url, method: 'POST', headers, body, timeoutMs: settings.timeoutMs };
-  const answer = await deps.services.fetch(request, deps.cancel);
-  if (answer.status >= 200 && answer.status < 300 && form.isTaken?.(answer.body) !== false) return;
-  throw toFailure(answer, secrets.redact(toJson(answer.body)), deps.clock.wallMs());
+  const response = await deps.services.fetch(request, deps.cancel);
+  if (response.status >= 200 && response.status < 300 && form.isTaken?.(response.body) !== false) return;
+  throw toFailure(response, secrets.redact(toJson(response.body)), deps.clock.wallMs());
 }
 
-function toFailure(answer: HttpAnswer, text: string, wallMs: number): ClusterError {
-  const { status } = answer;
+function toFailure(response: HttpResponse, text: string, wallMs: number): ClusterError {
+  const { status } = response;
   const isRedirect = status >= 300 && status < 400;
   const why = isRedirect ? 'redirects are not followed, so give the final URL' : text;
   const code = status === 413 ? 'too-large' : 'unavailable';
   return new ClusterError(
     code,
     `the server answered with status ${status}${why === '""' ? '' : `: ${why.slice(0, 200)}`}`,
-    toRetryAfter(answer, wallMs),
+    toRetryAfter(response, wallMs),
   );
 }
 

@@ -81,17 +81,17 @@ const batchAlarmsMax = 1024;
 /** An alarm value whose JSON is longer than this is stored as `null`. */
 const valueLengthMax = 1000;
 /** Timeout of calls that modify a queue. It is long enough to survive a failover of the queue. */
-const changeMs = 30_000;
+const updateTimeoutMs = 30_000;
 /** Timeout of read-only queries. It is short, so that listing alarms does not wait for a failover. */
-const questionMs = 1000;
+const queryTimeoutMs = 1000;
 /** Delay before checking for due messages. A check scans every group, so nearby changes share one check. */
-const lookMs = 50;
+const scanDelayMs = 50;
 /** Poll interval while the queue cannot send, because it is suspended or its slot is not serving. */
 const standbyMs = 1000;
 /** Number of consecutive failures at which a warning is raised. */
 const failingMin = 2;
 const callKey = 'queue';
-const leftOut = 'a notification that could not be sent is left out, because its alarm has changed';
+const droppedLogLine = 'a notification that could not be sent is left out, because its alarm has changed';
 
 /** Returns the name of a queue's placement role. */
 export function queueToRole(kind: StoredQueueDeps['kind'], name: string): RoleName {
@@ -104,14 +104,19 @@ export function toQueuedAlarm(alarm: Alarm): Alarm {
 }
 
 /** Fetches the delivery status of the messages about each alarm from the owner of a queue. Works on any node. */
-export async function askDeliveries(
+export async function queryDeliveries(
   { placement, codec }: { readonly placement: Pick<Placement, 'call'>; readonly codec: Codec },
   role: string,
   alarms: readonly AlarmRef[],
 ): Promise<readonly (readonly AlarmDelivery[])[]> {
   const request: Request = ['deliveries', alarms.map(({ rule, key, id }) => ({ rule, key, id }))];
-  const answer = await placement.call({ role, key: callKey, body: writeList(codec, request), timeoutMs: questionMs });
-  return readList<[AlarmDelivery[][]]>(codec, answer)[0];
+  const response = await placement.call({
+    role,
+    key: callKey,
+    body: writeList(codec, request),
+    timeoutMs: queryTimeoutMs,
+  });
+  return readList<[AlarmDelivery[][]]>(codec, response)[0];
 }
 
 /**
@@ -154,7 +159,7 @@ export class StoredQueue {
    * No batch is sent before this time. All groups of a receiver use one server, so its `Retry-After` applies to all of
    * them.
    */
-  #closedUntilMs = -Infinity;
+  #pausedUntilMs = -Infinity;
 
   constructor(deps: StoredQueueDeps) {
     const { placement, clock, kind, name } = deps;
@@ -169,7 +174,7 @@ export class StoredQueue {
         : { placed: placement.join(role), call: (request) => placement.call({ role: role.name, ...request }) };
     // The mistakes of a tenant must not fail the operator's `status --check`, so its queues have no health check.
     this.#removeCheck =
-      tenant === undefined ? deps.concerns?.addCheck(() => this.#findConcerns(kind), 'receiver') : undefined;
+      tenant === undefined ? deps.concerns?.addCheck(() => this.#findWarnings(kind), 'receiver') : undefined;
   }
 
   /** The state of the queue, if this node currently serves it. */
@@ -179,16 +184,16 @@ export class StoredQueue {
 
   /** Resolves when the message is stored. Rejects with `overloaded` if the queue is full. */
   async add(arrival: Arrival): Promise<void> {
-    await this.#ask(['add', arrival], changeMs);
+    await this.#callOwner(['add', arrival], updateTimeoutMs);
   }
 
   /** Reports alarm changes to the queue. They must come from `toQueuedAlarm`. Rejects like `add`. */
   async announce(alarms: readonly Alarm[]): Promise<void> {
-    await this.#ask(['changed', alarms], changeMs);
+    await this.#callOwner(['changed', alarms], updateTimeoutMs);
   }
 
   async summarize(): Promise<QueueSummary> {
-    return readList<[QueueSummary]>(this.#deps.codec, await this.#ask(['summary'], questionMs))[0];
+    return readList<[QueueSummary]>(this.#deps.codec, await this.#callOwner(['summary'], queryTimeoutMs))[0];
   }
 
   /** Number of consecutive failed attempts. It is 0 on any node but the owner. */
@@ -206,9 +211,9 @@ export class StoredQueue {
 
   /** Ends all backoff and `Retry-After` pauses, because their cause may have been corrected. */
   retryNow(): void {
-    this.#closedUntilMs = -Infinity;
+    this.#pausedUntilMs = -Infinity;
     this.#machine?.retryNow(this.#deps.clock.now());
-    this.#look();
+    this.#scheduleScan();
   }
 
   /** Stops the queue. Its messages are deleted if `isDeleted` is true, and otherwise handed over to another node. */
@@ -236,14 +241,14 @@ export class StoredQueue {
       handle: ({ body }) => this.#handle(readList<Request>(codec, body)),
       loaded: () => {
         this.#isOwner = true;
-        this.#look();
+        this.#scheduleScan();
         routing?.loaded();
       },
       released: () => this.#release(),
     };
   }
 
-  #ask(request: Request, timeoutMs: number): Promise<Uint8Array> {
+  #callOwner(request: Request, timeoutMs: number): Promise<Uint8Array> {
     const body = writeList(this.#deps.codec, request);
     return this.#role.call({ key: callKey, body, timeoutMs, repeat: true, ordered: true });
   }
@@ -254,11 +259,12 @@ export class StoredQueue {
     if (request[0] === 'deliveries') {
       return { answer: writeList(codec, [request[1].map((alarm) => this.#open().findDeliveries(alarm))]) };
     }
-    const wishes = request[0] === 'changed' ? Promise.all(request[1].map((alarm) => this.#wants(alarm))) : undefined;
+    const routeChecks =
+      request[0] === 'changed' ? Promise.all(request[1].map((alarm) => this.#accepts(alarm))) : undefined;
     const { isTaken, written } = await this.#inOrder(async () => {
-      const wanted = (await wishes) ?? [];
+      const matches = (await routeChecks) ?? [];
       const taken =
-        request[0] === 'add' ? [this.#add(request[1])] : request[1].map((one, at) => this.#change(one, wanted[at]));
+        request[0] === 'add' ? [this.#add(request[1])] : request[1].map((one, at) => this.#change(one, matches[at]));
       return { isTaken: taken.every(Boolean), written: this.#write() };
     });
     await written;
@@ -266,22 +272,22 @@ export class StoredQueue {
     throw new ClusterError('overloaded', `too many messages of the ${this.#deps.kind} wait`, { ran: true });
   }
 
-  async #wants(alarm: Alarm): Promise<boolean> {
-    return this.#follows(alarm) || (await this.#deps.routing?.matches(alarm)) === true;
+  async #accepts(alarm: Alarm): Promise<boolean> {
+    return this.#isTracked(alarm) || (await this.#deps.routing?.matches(alarm)) === true;
   }
 
   /**
    * True if the queue already tracks the active alarm of this key. A receiver then gets all its changes, even if they
    * no longer match the routes.
    */
-  #follows(alarm: Alarm): boolean {
+  #isTracked(alarm: Alarm): boolean {
     return this.#open().find(placeOf(alarm), '')?.alarm?.active === true;
   }
 
-  #change(alarm: Alarm, isWanted: boolean | undefined): boolean {
+  #change(alarm: Alarm, isMatch: boolean | undefined): boolean {
     const { routing } = this.#deps;
     this.#contradict(alarm);
-    if (routing === undefined || (isWanted !== true && !this.#follows(alarm))) return true;
+    if (routing === undefined || (isMatch !== true && !this.#isTracked(alarm))) return true;
     const message = { place: placeOf(alarm), line: '', group: '', share: 1 / batchAlarmsMax, atMs: alarm.atMs, alarm };
     return this.#add({ message, waitMs: routing.waitMs() });
   }
@@ -289,7 +295,7 @@ export class StoredQueue {
   #contradict(alarm: Alarm): void {
     const { routing, clock, logger, kind, name } = this.#deps;
     if (this.#open().contradict(alarm, routing !== undefined, clock.now()) === 0) return;
-    logger.warn(leftOut, { [kind]: name, alarm: placeOf(alarm) });
+    logger.warn(droppedLogLine, { [kind]: name, alarm: placeOf(alarm) });
   }
 
   /**
@@ -304,12 +310,12 @@ export class StoredQueue {
       this.#contradict(message.alarm);
     }
     const bytes = this.#ofTenant?.bytes ?? this.#bytes;
-    const isOver = message.outcome !== undefined;
+    const isFinished = message.outcome !== undefined;
     // An alarm change is about as large as the one that it replaces, but the message of a step may be much larger.
-    const mayGrow = !this.#sizes.has(keyOf(message)) || (!isOver && message.content !== undefined);
-    if (mayGrow && bytes >= (isOver ? queueBytesMax / 2 : queueBytesMax)) return isOver;
+    const mayGrow = !this.#sizes.has(keyOf(message)) || (!isFinished && message.content !== undefined);
+    if (mayGrow && bytes >= (isFinished ? queueBytesMax / 2 : queueBytesMax)) return isFinished;
     machine.add(arrival, this.#deps.clock.now());
-    this.#look();
+    this.#scheduleScan();
     return true;
   }
 
@@ -362,14 +368,14 @@ export class StoredQueue {
     this.#write().catch((error: unknown) => logger.debug('what was sent is not stored', { [kind]: name, error }));
   }
 
-  #look(afterMs = lookMs): void {
+  #scheduleScan(afterMs = scanDelayMs): void {
     if (this.#isOwner) this.#timer.set(this.#deps.clock.now() + afterMs);
   }
 
   #sendDue(): void {
     const { clock } = this.#deps;
-    if (this.own === undefined || this.#deps.isSuspended()) return this.#look(standbyMs);
-    if (clock.now() < this.#closedUntilMs) return this.#timer.set(this.#closedUntilMs);
+    if (this.own === undefined || this.#deps.isSuspended()) return this.#scheduleScan(standbyMs);
+    if (clock.now() < this.#pausedUntilMs) return this.#timer.set(this.#pausedUntilMs);
     const machine = this.#open();
     const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.textShares?.());
     this.#timer.set(nextMs);
@@ -382,20 +388,21 @@ export class StoredQueue {
     const result = await this.#deps.send(batch, this.#cancel);
     if (this.#machine !== machine || this.#cancel.cancelled) return;
     if (kind === 'receiver' && result.kind === 'failed') {
-      this.#closedUntilMs = Math.max(this.#closedUntilMs, clock.now() + (result.retryAfterMs ?? 0));
+      this.#pausedUntilMs = Math.max(this.#pausedUntilMs, clock.now() + (result.retryAfterMs ?? 0));
     }
     const wasFailing = this.findSendError() !== undefined;
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
     const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
     if (expired > 0) this.#deps.expired(expired);
-    if (outdated > 0) logger.warn(leftOut, { [kind]: name, count: outdated });
-    const trouble = this.findSendError();
-    if (!wasFailing && trouble !== undefined) logger.warn('messages do not reach people', { [kind]: name, trouble });
-    if (wasFailing && trouble === undefined && result.kind === 'sent') {
+    if (outdated > 0) logger.warn(droppedLogLine, { [kind]: name, count: outdated });
+    const sendError = this.findSendError();
+    if (!wasFailing && sendError !== undefined)
+      logger.warn('messages do not reach people', { [kind]: name, trouble: sendError });
+    if (wasFailing && sendError === undefined && result.kind === 'sent') {
       logger.info('messages reach people again', { [kind]: name });
     }
     this.#writeOutcomes();
-    this.#look();
+    this.#scheduleScan();
   }
 
   /** Drops the retries for deferred addresses once the queue is half full, to leave capacity for new alarms. */
@@ -410,7 +417,7 @@ export class StoredQueue {
    * The health check of the queue. The warning omits the error, because its viewer may not have permission to read
    * rules.
    */
-  #findConcerns(kind: StoredQueueDeps['kind']): readonly Concern[] {
+  #findWarnings(kind: StoredQueueDeps['kind']): readonly Concern[] {
     if (this.findSendError() === undefined) return [];
     const { name } = this.#deps;
     const command = kind === 'receiver' ? 'receiver ls' : `rule info ${name}`;
@@ -433,6 +440,6 @@ function mergeSides(codec: Codec, sides: readonly RecordSide[]): Uint8Array | un
   const messages = sides.map(({ value }) => readList<[QueuedMessage]>(codec, value)[0]);
   const [newest, ...others] = messages.toSorted((left, right) => right.atMs - left.atMs);
   if (newest === undefined) return undefined;
-  const isInDoubt = newest.line === '' && others.some(({ atMs }) => atMs < newest.atMs);
-  return writeList(codec, [isInDoubt ? { ...newest, outcome: undefined } : newest]);
+  const mustResend = newest.line === '' && others.some(({ atMs }) => atMs < newest.atMs);
+  return writeList(codec, [mustResend ? { ...newest, outcome: undefined } : newest]);
 }

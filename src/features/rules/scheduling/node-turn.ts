@@ -44,10 +44,10 @@ export class NodeTurn {
   readonly #loadBytes: TurnBudget;
   readonly #dueBytes: TurnBudget;
   readonly #leftOverBytes: TurnBudget;
-  readonly #plannedReads = new Set<ReadRecords>();
+  readonly #scheduledReads = new Set<ReadRecords>();
   /** The queues that wait for steps, in the order in which they will run. */
   readonly #queues = new Set<() => void>();
-  #isPlanned = false;
+  #isScheduled = false;
   /** True if the queues skipped their last turn. */
   #hasSkipped = false;
 
@@ -86,7 +86,7 @@ export class NodeTurn {
    * of their work needs no record.
    */
   readDue(read: ReadRecords): void {
-    const bytesMax = this.#plannedReads.has(read) ? 0 : Math.max(0, this.#dueBytes.left);
+    const bytesMax = this.#scheduledReads.has(read) ? 0 : Math.max(0, this.#dueBytes.left);
     const bytes = read(bytesMax);
     if (bytes > 0) this.#dueBytes.spend(bytes);
     if (bytes >= bytesMax) this.#readLater(this.#leftOverBytes, read);
@@ -95,12 +95,12 @@ export class NodeTurn {
   /** Runs a queue once in a later turn, after the queues that have waited longer. Idempotent until then. */
   plan(runQueue: () => void): void {
     this.#queues.add(runQueue);
-    this.#planQueues();
+    this.#scheduleQueues();
   }
 
-  #planQueues(): void {
-    if (this.#isPlanned || this.#queues.size === 0) return;
-    this.#isPlanned = true;
+  #scheduleQueues(): void {
+    if (this.#isScheduled || this.#queues.size === 0) return;
+    this.#isScheduled = true;
     endTurnWith(this.#clock, () => this.#runQueues());
   }
 
@@ -114,8 +114,8 @@ export class NodeTurn {
         if (this.stepsLeft === 0) break;
       }
     } finally {
-      this.#isPlanned = false;
-      this.#planQueues();
+      this.#isScheduled = false;
+      this.#scheduleQueues();
     }
   }
 
@@ -124,11 +124,11 @@ export class NodeTurn {
    * other rules.
    */
   #readLater(budget: TurnBudget, read: ReadRecords): void {
-    if (this.#plannedReads.has(read)) return;
-    this.#plannedReads.add(read);
+    if (this.#scheduledReads.has(read)) return;
+    this.#scheduledReads.add(read);
     void budget.runLater(0, () => {
       budget.spend(read(budget.left));
-      this.#plannedReads.delete(read);
+      this.#scheduledReads.delete(read);
       if (budget.left <= 0) this.#readLater(budget, read);
     });
   }

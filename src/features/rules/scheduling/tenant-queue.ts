@@ -116,14 +116,14 @@ export class TenantQueue<Item> implements Queue {
 }
 
 function retryLater(clock: Clock, quota: TenantQuota): void {
-  clock.setTimer(after(clock.now(), retryMs), () => planRound(clock, quota));
+  clock.setTimer(after(clock.now(), retryMs), () => scheduleRound(clock, quota));
 }
 
 /**
  * Runs items in the tenant's next time slice, until the slice is used up or no queue is ready. Blocked queues go first
  * in the following round.
  */
-function planRound(clock: Clock, quota: TenantQuota): void {
+function scheduleRound(clock: Clock, quota: TenantQuota): void {
   const turns = tenantTurnsOf(clock);
   const { tenant } = quota.budget;
   turns.run(tenant, () => {
@@ -141,6 +141,6 @@ function planRound(clock: Clock, quota: TenantQuota): void {
     const next = new Set([...blocked, ...queues]);
     if (next.size === 0) return void waitingQueues.delete(quota);
     waitingQueues.set(quota, next);
-    return queues.size > 0 ? planRound(clock, quota) : retryLater(clock, quota);
+    return queues.size > 0 ? scheduleRound(clock, quota) : retryLater(clock, quota);
   });
 }

@@ -11,9 +11,9 @@ export function readAlarmRequest(rule: string, key: string, given: unknown): Ala
   return {
     rule,
     key,
-    id: findText(given, 'id', 512),
-    by: findText(given, 'by', byLengthMax),
-    note: findText(given, 'note', 1024),
+    id: findStringField(given, 'id', 512),
+    by: findStringField(given, 'by', byLengthMax),
+    note: findStringField(given, 'note', 1024),
   };
 }
 
@@ -41,7 +41,7 @@ export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined
 }
 
 /** Reads an optional string field. Throws `invalid-value` if it has another type or is too long. */
-export function findText(given: unknown, name: string, lengthMax: number): string | undefined {
+export function findStringField(given: unknown, name: string, lengthMax: number): string | undefined {
   const text = readField(given, name) ?? undefined;
   if (text === undefined || (typeof text === 'string' && text.length <= lengthMax)) return text;
   throw new ClusterError('invalid-value', `${name} must be a string of at most ${lengthMax} characters`);

@@ -9,20 +9,20 @@ import type { KeyedRule } from './keyed-rule.js';
 /**
  * Serves bus requests to acknowledge or clear an alarm of a rule. `findKeyed` returns the running version of the rule.
  */
-export function answerAlarmRequests(
+export function serveAlarmRequests(
   name: string,
   { bus, host }: RuleRunnerDeps,
   findKeyed: () => KeyedRule | undefined,
 ): BusSubscription {
-  const answer = ({ topic, captures, value, headers }: BusEvent): unknown => {
+  const respond = ({ topic, captures, value, headers }: BusEvent): unknown => {
     const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
     const request = host?.notes?.isOn === true ? inNameOfAccount(given, headers) : given;
-    const [wish, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
-    if (headers[scopedHeader] === undefined) return keyed?.request(wish, request);
-    return keyed?.describe(request.key).then((info) => keyed.request(wish, toCheckedRequest(request, info?.alarm)));
+    const [action, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
+    if (headers[scopedHeader] === undefined) return keyed?.request(action, request);
+    return keyed?.describe(request.key).then((info) => keyed.request(action, toCheckedRequest(request, info?.alarm)));
   };
-  const patterns = ['acknowledge', 'clear'].map((wish) => `/alarm/${toOwnName(name)}/{key}/${wish}`);
-  return bus.respond(patterns, answer, {
+  const patterns = ['acknowledge', 'clear'].map((action) => `/alarm/${toOwnName(name)}/{key}/${action}`);
+  return bus.respond(patterns, respond, {
     id: `rule ${name} alarms`,
     group: { name: `alarm/${name}`, strategy: 'local-first' },
   });

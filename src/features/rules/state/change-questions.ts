@@ -2,32 +2,32 @@ import { BytePool } from '../../../base/byte-pool.js';
 import { Pending } from '../../../base/pending.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import type { QuietOutcome } from './dry-run.js';
+import type { UnchangedOutcome } from './dry-run.js';
 import { decodeEvent, encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
 
 /**
  * The result of a change query: for each event, its outcome if it changes nothing, and otherwise `null`. The owner may
  * omit trailing entries.
  */
-export type ChangeAnswer = readonly (QuietOutcome | null)[];
+export type ChangeQueryResult = readonly (UnchangedOutcome | null)[];
 
-export interface ChangeQuestionsDeps {
+export interface ChangeQueriesDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly forwarder: EventForwarder;
   /** Returns the owner of a key, if it supports change queries. */
   readonly findOwner: (key: string) => string | undefined;
   /** Evaluates a query on this node. It modifies the events. */
-  readonly evaluate: (events: readonly ForwardedEvent[]) => ChangeAnswer;
+  readonly evaluate: (events: readonly ForwardedEvent[]) => ChangeQueryResult;
   /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
-  readonly query: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
+  readonly query: (owner: string, events: Uint8Array) => Promise<ChangeQueryResult>;
 }
 
 /** Stands for this node as the owner, which needs no RPC. */
 const here = Symbol('this node');
 type Owner = string | typeof here;
 
-interface Asked {
+interface QueriedEvent {
   readonly taken: ForwardedEvent;
   readonly bytes: Uint8Array;
   /** The pending acknowledgement. Set only for an event with an id. */
@@ -35,10 +35,10 @@ interface Asked {
 }
 
 /** The events of one key that have no result yet. */
-interface KeyQuestion {
+interface KeyQuery {
   readonly key: string;
   readonly slot: number;
-  readonly events: Asked[];
+  readonly events: QueriedEvent[];
   /**
    * Number of leading events that are in flight. The others wait for that result, so that a slow owner does not get
    * writes on top of its queries.
@@ -58,7 +58,7 @@ const sampleEvery = 16;
  * An event without an id is queried only if it follows another within this time, so that a lone event never needs two
  * round trips.
  */
-const denseMs = 20;
+const burstGapMs = 20;
 
 /**
  * Avoids replicated writes for events that change no state. Before forwarding, it queries the owner of each key whether
@@ -68,19 +68,19 @@ const denseMs = 20;
  * A query has no effect on the state, so it may be lost, late or abandoned at any time. If any queried event would
  * change a key, all open events of that key are forwarded, in order.
  */
-export class ChangeQuestions {
-  readonly #deps: ChangeQuestionsDeps;
+export class ChangeQueries {
+  readonly #deps: ChangeQueriesDeps;
   /** The open query of each key. */
-  readonly #open = new Map<string, KeyQuestion>();
+  readonly #open = new Map<string, KeyQuery>();
   /** Queries that the next microtask sends, by owner. */
-  #unsent = new Map<Owner, KeyQuestion[]>();
+  #unsent = new Map<Owner, KeyQuery[]>();
   #bytes = 0;
   /** Saturating counter from 0 to `leadMax`. It rises when a query finds a change, and falls when one does not. */
   #lead = 0;
   #skippedCount = 0;
   #lastMs = -Infinity;
 
-  constructor(deps: ChangeQuestionsDeps) {
+  constructor(deps: ChangeQueriesDeps) {
     this.#deps = deps;
   }
 
@@ -96,15 +96,15 @@ export class ChangeQuestions {
     const { codec, forwarder } = this.#deps;
     const { key, id } = taken;
     const bytes = encodeEvent(codec, taken);
-    const question = this.#isWorthAsking(taken, bytes.length) ? this.#findQuestion(slot, key, isServed) : undefined;
-    if (question === undefined) {
+    const query = this.#isWorthQuerying(taken, bytes.length) ? this.#findQuery(slot, key, isServed) : undefined;
+    if (query === undefined) {
       this.abandon(key);
       return forwarder.add(slot, taken, bytes);
     }
-    const kept = id === undefined ? undefined : new Pending();
-    question.events.push({ taken, bytes, kept });
+    const ack = id === undefined ? undefined : new Pending();
+    query.events.push({ taken, bytes, kept: ack });
     this.#bytes += bytes.length;
-    return kept?.promise;
+    return ack?.promise;
   }
 
   /**
@@ -112,17 +112,17 @@ export class ChangeQuestions {
    * so that none is overtaken.
    */
   abandon(key: string): void {
-    const question = this.#open.size === 0 ? undefined : this.#open.get(key);
-    if (question === undefined) return;
-    this.#close(question);
-    for (const { taken, bytes, kept } of question.events) {
-      const forwarded = this.#deps.forwarder.add(question.slot, taken, bytes);
+    const query = this.#open.size === 0 ? undefined : this.#open.get(key);
+    if (query === undefined) return;
+    this.#close(query);
+    for (const { taken, bytes, kept } of query.events) {
+      const forwarded = this.#deps.forwarder.add(query.slot, taken, bytes);
       if (kept !== undefined) forwarded?.then(kept.resolve, kept.reject);
     }
   }
 
-  #isWorthAsking({ id, takenMs }: ForwardedEvent, bytes: number): boolean {
-    const isLone = id === undefined && Math.abs(takenMs - this.#lastMs) > denseMs;
+  #isWorthQuerying({ id, takenMs }: ForwardedEvent, bytes: number): boolean {
+    const isLone = id === undefined && Math.abs(takenMs - this.#lastMs) > burstGapMs;
     this.#lastMs = takenMs;
     if (isLone || this.#bytes + bytes > openBytesMax) return false;
     return this.#lead < leadMax || (this.#skippedCount += 1) % sampleEvery === 0;
@@ -132,23 +132,23 @@ export class ChangeQuestions {
    * Finds or opens the query of a key. None is opened while an earlier event of the key is being forwarded, because the
    * owner's state does not include it yet.
    */
-  #findQuestion(slot: number, key: string, isServed: boolean): KeyQuestion | undefined {
+  #findQuery(slot: number, key: string, isServed: boolean): KeyQuery | undefined {
     const known = this.#open.get(key);
     if (known !== undefined) return known;
     if (this.#deps.forwarder.holds(slot, key)) return undefined;
     const owner = isServed ? here : this.#deps.findOwner(key);
     if (owner === undefined) return undefined;
-    const question = { key, slot, events: [], sentCount: 0 };
-    this.#open.set(key, question);
-    this.#plan(owner, question);
-    return question;
+    const query = { key, slot, events: [], sentCount: 0 };
+    this.#open.set(key, query);
+    this.#schedule(owner, query);
+    return query;
   }
 
-  #plan(owner: Owner, question: KeyQuestion): void {
+  #schedule(owner: Owner, query: KeyQuery): void {
     if (this.#unsent.size === 0) void this.#sendAll();
     const others = this.#unsent.get(owner);
-    if (others === undefined) this.#unsent.set(owner, [question]);
-    else others.push(question);
+    if (others === undefined) this.#unsent.set(owner, [query]);
+    else others.push(query);
   }
 
   async #sendAll(): Promise<void> {
@@ -156,18 +156,18 @@ export class ChangeQuestions {
     await Promise.resolve();
     const unsent = this.#unsent;
     this.#unsent = new Map();
-    for (const [owner, questions] of unsent) void this.#send(owner, questions.filter(this.#isOpen));
+    for (const [owner, queries] of unsent) void this.#send(owner, queries.filter(this.#isOpen));
   }
 
-  async #send(owner: Owner, questions: readonly KeyQuestion[]): Promise<void> {
-    if (questions.length === 0) return;
-    for (const question of questions) question.sentCount = question.events.length;
-    const events = questions.flatMap((question) => question.events);
-    const answer = owner === here ? this.#judgeHere(events) : await this.#deps.query(owner, joinEvents(events));
+  async #send(owner: Owner, queries: readonly KeyQuery[]): Promise<void> {
+    if (queries.length === 0) return;
+    for (const query of queries) query.sentCount = query.events.length;
+    const events = queries.flatMap((query) => query.events);
+    const result = owner === here ? this.#evaluateLocally(events) : await this.#deps.query(owner, joinEvents(events));
     let start = 0;
-    for (const question of questions) {
-      const outcomes = answer.slice(start, (start += question.sentCount)).filter((one) => one !== null);
-      if (this.#isOpen(question)) this.#settle(question, outcomes);
+    for (const query of queries) {
+      const outcomes = result.slice(start, (start += query.sentCount)).filter((one) => one !== null);
+      if (this.#isOpen(query)) this.#settle(query, outcomes);
     }
   }
 
@@ -175,7 +175,7 @@ export class ChangeQuestions {
    * Evaluates events locally. An event without an id is decoded from its bytes, because its publisher may have modified
    * the value since.
    */
-  #judgeHere(events: readonly Asked[]): ChangeAnswer {
+  #evaluateLocally(events: readonly QueriedEvent[]): ChangeQueryResult {
     const { codec, evaluate, monitor } = this.#deps;
     try {
       return evaluate(
@@ -188,17 +188,17 @@ export class ChangeQuestions {
     }
   }
 
-  #settle(question: KeyQuestion, outcomes: readonly QuietOutcome[]): void {
+  #settle(query: KeyQuery, outcomes: readonly UnchangedOutcome[]): void {
     const { monitor } = this.#deps;
-    const changes = outcomes.length < question.sentCount;
+    const changes = outcomes.length < query.sentCount;
     this.#lead = Math.max(0, Math.min(leadMax, this.#lead + (changes ? 1 : -1)));
-    if (changes) return this.abandon(question.key);
-    const answered = question.events.splice(0, question.sentCount);
-    for (const { bytes } of answered) this.#bytes -= bytes.length;
-    if (question.events.length === 0) this.#close(question);
-    else this.#askAgain(question);
+    if (changes) return this.abandon(query.key);
+    const unchanged = query.events.splice(0, query.sentCount);
+    for (const { bytes } of unchanged) this.#bytes -= bytes.length;
+    if (query.events.length === 0) this.#close(query);
+    else this.#queryAgain(query);
     // This node updates the counters, because only it knows whether the result is used.
-    for (const [at, { taken, kept }] of answered.entries()) {
+    for (const [at, { taken, kept }] of unchanged.entries()) {
       const outcome = outcomes[at] ?? 'held';
       if (outcome !== 'filtered') monitor.counters.matched += 1;
       monitor.ended(outcome, taken.event);
@@ -206,15 +206,15 @@ export class ChangeQuestions {
     }
   }
 
-  #askAgain(question: KeyQuestion): void {
-    const owner = this.#deps.findOwner(question.key);
-    if (owner === undefined) this.abandon(question.key);
-    else this.#plan(owner, question);
+  #queryAgain(query: KeyQuery): void {
+    const owner = this.#deps.findOwner(query.key);
+    if (owner === undefined) this.abandon(query.key);
+    else this.#schedule(owner, query);
   }
 
-  readonly #isOpen = (question: KeyQuestion): boolean => this.#open.get(question.key) === question;
+  readonly #isOpen = (query: KeyQuery): boolean => this.#open.get(query.key) === query;
 
-  #close({ key, events }: KeyQuestion): void {
+  #close({ key, events }: KeyQuery): void {
     this.#open.delete(key);
     for (const { bytes } of events) this.#bytes -= bytes.length;
   }
@@ -222,7 +222,7 @@ export class ChangeQuestions {
 
 const pool = new BytePool();
 
-function joinEvents(events: readonly Asked[]): Uint8Array {
+function joinEvents(events: readonly QueriedEvent[]): Uint8Array {
   const writer = pool.begin(events.reduce((sum, { bytes }) => sum + bytes.length + 8, 0));
   for (const { bytes } of events) writer.block(bytes);
   return pool.end();

@@ -13,7 +13,7 @@ import type { RulePlan } from '../machine/rule-plan.js';
 import { smallRecordBytes } from './state-capacity.js';
 
 /** The outcomes that an event can have without changing its key. */
-export type QuietOutcome = 'filtered' | 'held' | 'throttled';
+export type UnchangedOutcome = 'filtered' | 'held' | 'throttled';
 
 /**
  * True if an event can leave its key unchanged; false if the rule stores something for nearly every event. Only the
@@ -64,14 +64,14 @@ export class DryRun {
 
   constructor(plan: RulePlan, real: RuleEffects, codec: Codec) {
     const join: RuleEffects['join'] = (message, variables) => real.join(message, variables);
-    const note = (): void => void (this.#effectCount += 1);
+    const countEffect = (): void => void (this.#effectCount += 1);
     this.plan = plan;
     this.#codec = codec;
     const effects = {
       join,
-      output: note,
-      failed: note,
-      behind: note,
+      output: countEffect,
+      failed: countEffect,
+      behind: countEffect,
       count: () => undefined,
       mayHold: () => real.mayHold(),
       findMute: real.findMute,
@@ -97,7 +97,7 @@ export class DryRun {
   }
 
   /** Returns the outcome of an event that changes nothing, or `undefined` for any other event. Modifies `state`. */
-  evaluate(state: KeyState, event: RuleEvent, nowMs: number): QuietOutcome | undefined {
+  evaluate(state: KeyState, event: RuleEvent, nowMs: number): UnchangedOutcome | undefined {
     const before = state.isStored ? Object.assign({}, state) : undefined;
     const effectCount = this.#effectCount;
     try {

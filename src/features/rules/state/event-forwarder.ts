@@ -169,8 +169,8 @@ export class EventForwarder {
     queue.sent.add(batch);
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
-      const answer = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
-      const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, answer);
+      const response = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+      const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, response);
       // Even after a refusal, the owner has processed the events without an id.
       if (typeof refusal === 'string') kept?.reject(new ClusterError('overloaded', refusal));
       else kept?.resolve();
@@ -194,7 +194,7 @@ export class EventForwarder {
   }
 }
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 /** An event on its way to the owner of its key. */
 export interface ForwardedEvent {
@@ -225,7 +225,7 @@ export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
 
 export function decodeEvent(codec: Codec, bytes: Uint8Array): ForwardedEvent {
   const [key, takenMs, topic, value, headers, source, captures, id, facts] = readList<
-    [string, number, string, unknown, Texts, string, Texts, string?, RuleEvent['facts']?]
+    [string, number, string, unknown, StringMap, string, StringMap, string?, RuleEvent['facts']?]
   >(codec, bytes);
   const event = { topic, value, headers, source, captures, variables: undefined };
   return { key, takenMs, id, event: facts === undefined ? event : { ...event, facts } };

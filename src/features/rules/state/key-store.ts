@@ -37,14 +37,14 @@ export interface FrozenKey {
 }
 
 /** Upper bound on the heap that one value stored in a key can use. */
-const keptBytesMax = valueBytesMax * decodedFactor;
+const valueHeapBytesMax = valueBytesMax * decodedFactor;
 /** Size of the buffers that encoded records share. */
 const blockBytes = 32_768;
 /**
  * The stored `usedMs` of an active alarm lags its real last use by less than this. It MUST be well below `lateMs` of
  * `MissedRemovals`.
  */
-const alarmUseMs = 30_000;
+const alarmUseLagMs = 30_000;
 
 /**
  * The keys of one rule on this node: a write-back cache over the records in placement, used by `RuleState`. It also
@@ -99,7 +99,7 @@ export class KeyStore {
   /** Accounts for the value of an event, which its key may retain until the next write. */
   onTaken(state: KeyState, value: unknown): void {
     if (this.memory !== undefined || (!state.hasValues && state.windows[0]?.values === undefined)) return;
-    this.#decodedBytes += toLiveBytes(value, keptBytesMax, true);
+    this.#decodedBytes += toLiveBytes(value, valueHeapBytesMax, true);
   }
 
   /**
@@ -154,7 +154,7 @@ export class KeyStore {
     // Write it for a watcher, which sees the last event that matched an alarm when the actions run.
     if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
-    return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
+    return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseLagMs;
   }
 
   findUse(slot: OwnedSlot, state: KeyState): KeyUse {
@@ -182,12 +182,12 @@ export class KeyStore {
     }
     if (state.alarm?.active === true) slot.alarms.add(key);
     else if (slot.alarms.size > 0) slot.alarms.delete(key);
-    const isKept = !state.isBlank;
-    if (isKept !== state.isStored) this.#count(slot, isKept ? 1 : -1);
-    else if (!isKept) return;
-    if (isKept !== state.isStored) this.memory?.set(slot, key, isKept ? 0 : undefined);
+    const needsRecord = !state.isBlank;
+    if (needsRecord !== state.isStored) this.#count(slot, needsRecord ? 1 : -1);
+    else if (!needsRecord) return;
+    if (needsRecord !== state.isStored) this.memory?.set(slot, key, needsRecord ? 0 : undefined);
     if (this.memory !== undefined && !slot.changed.has(key)) this.memory.onDecoded(slot, key);
-    state.isStored = isKept;
+    state.isStored = needsRecord;
     const { size } = slot.changed;
     this.changedCount += slot.changed.set(key, state).size - size;
   }
@@ -288,7 +288,7 @@ export class KeyStore {
     const shiftMs = slot.unread?.get(key);
     if (slot.unread?.delete(key) !== true) return undefined;
     const stored = placed.read(key);
-    const earlier = this.#swapSpared(slot, key, stored);
+    const earlier = this.#swapRetained(slot, key, stored);
     const record = earlier ?? stored;
     if (record === undefined) return undefined;
     this.#count(slot, 1);
@@ -320,17 +320,17 @@ export class KeyStore {
    * Retains a record of another version of the rule for a later rollback. After a rollback, returns the record that
    * this version had before.
    */
-  #swapSpared({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
-    const spared = this.#deps.cluster?.spared;
+  #swapRetained({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
+    const retained = this.#deps.cluster?.spared;
     const fits = (record?: Uint8Array): boolean =>
       record !== undefined && readRecordHead(record).shape === this.machine.plan.shape;
-    if (spared === undefined) return undefined;
+    if (retained === undefined) return undefined;
     try {
-      const table = spared.listUndone(this.#resourceId, index).find((one) => fits(one.get(key)));
+      const table = retained.listUndone(this.#resourceId, index).find((one) => fits(one.get(key)));
       const earlier = table?.get(key)?.slice();
       table?.delete(key);
       if (fits(stored)) return undefined;
-      if (stored !== undefined) spared.retainRecord(this.#resourceId, index, key, stored);
+      if (stored !== undefined) retained.retainRecord(this.#resourceId, index, key, stored);
       return earlier;
     } catch (error) {
       // A corrupt record is reported when the key is read.
@@ -484,5 +484,5 @@ export interface KeyUse {
 }
 
 function toLatestUseMs({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
-  return Math.max(usedMs, Math.min(usedMs + alarmUseMs, ownedMs));
+  return Math.max(usedMs, Math.min(usedMs + alarmUseLagMs, ownedMs));
 }

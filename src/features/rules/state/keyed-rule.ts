@@ -14,7 +14,7 @@ import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
 import { TenantQueue } from '../scheduling/tenant-queue.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { type ChangeAnswer, ChangeQuestions } from './change-questions.js';
+import { type ChangeQueryResult, ChangeQueries } from './change-questions.js';
 import type { FrozenKey, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
@@ -37,7 +37,7 @@ import { SeenIds } from './seen-ids.js';
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
   /**
    * Adds missing device attributes to a forwarded event, or returns `undefined` if they must be read first. See
-   * `RuleFacts.completeForwarded`.
+   * `RuleAttributes.completeForwarded`.
    */
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
   /** True while events that the rule has accepted wait for their device attributes. */
@@ -77,7 +77,7 @@ type OwnerRequest =
  * which has two sides:
  *
  * - Sender (`take`, `request`, `describe`): routes events and requests to the owner of their key. A plain event for a
- *   local key is processed directly. Other events go through `ChangeQuestions` and `EventForwarder`.
+ *   local key is processed directly. Other events go through `ChangeQueries` and `EventForwarder`.
  * - Owner (`#handle`): serves those calls for the slots that placement has assigned to this node, and passes the events
  *   to `RuleState`.
  *
@@ -100,8 +100,8 @@ export class KeyedRule {
    * Undefined for a tenant's rule, which sends no change queries because it would pay twice for the expressions of an
    * event.
    */
-  readonly #questions: ChangeQuestions | undefined;
-  readonly #stopAnswers: Unlisten | undefined;
+  readonly #queries: ChangeQueries | undefined;
+  readonly #stopServingQueries: Unlisten | undefined;
   /** Events that have reached this node as the owner of their keys, and wait for budget steps. */
   readonly #queue: TenantQueue<ForwardedEvent> | KeyQueue;
   /**
@@ -132,12 +132,12 @@ export class KeyedRule {
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#keyQueue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
-    const judge = (events: readonly ForwardedEvent[]): ChangeAnswer =>
+    const judge = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
       deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
-    this.#stopAnswers = peers?.serve(name, (bytes) => judge(readEvents(deps.codec, bytes)));
-    this.#questions =
+    this.#stopServingQueries = peers?.serve(name, (bytes) => judge(readEvents(deps.codec, bytes)));
+    this.#queries =
       peers &&
-      new ChangeQuestions({
+      new ChangeQueries({
         ...deps,
         forwarder: this.#forwarder,
         evaluate: judge,
@@ -192,11 +192,11 @@ export class KeyedRule {
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
     const taken = { key, event, takenMs: this.#findTakenMs(id), id };
-    if (id === undefined && slot !== undefined) this.#questions?.abandon(key);
-    const isAway = slot === undefined || !placed.isServing(index);
-    if (isAway) this.#keyQueue?.flush(key);
-    if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
-      return this.#forward(index, taken, id === undefined || isOwn, !isAway);
+    if (id === undefined && slot !== undefined) this.#queries?.abandon(key);
+    const isRemote = slot === undefined || !placed.isServing(index);
+    if (isRemote) this.#keyQueue?.flush(key);
+    if (isRemote || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
+      return this.#forward(index, taken, id === undefined || isOwn, !isRemote);
     }
     if (this.#mustWait(taken)) this.#queue.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
@@ -221,7 +221,7 @@ export class KeyedRule {
    */
   fetchLatest(): Promise<unknown> {
     const fetches = this.findSlotKeys().map(async (key) => {
-      const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
+      const [records] = await this.#callOwner<[[string, Uint8Array][]]>(key, ['latest']);
       this.state.adoptLatest(records);
     });
     const fetched = Promise.all(fetches).catch((error: unknown) => this.#deps.monitor.report(error));
@@ -235,11 +235,11 @@ export class KeyedRule {
   }
 
   async describe(key: string): Promise<RuleKeyInfo | undefined> {
-    return (await this.#ask<[RuleKeyInfo | undefined]>(key, ['describe']))[0];
+    return (await this.#callOwner<[RuleKeyInfo | undefined]>(key, ['describe']))[0];
   }
 
-  async request(wish: 'acknowledge' | 'clear', request: AlarmRequest): Promise<Alarm> {
-    return (await this.#ask<[Alarm]>(request.key, [wish, request]))[0];
+  async request(action: 'acknowledge' | 'clear', request: AlarmRequest): Promise<Alarm> {
+    return (await this.#callOwner<[Alarm]>(request.key, [action, request]))[0];
   }
 
   /**
@@ -248,9 +248,9 @@ export class KeyedRule {
    */
   async forget(key: string, removalTopic: string): Promise<void> {
     const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
-    this.#questions?.abandon(key);
+    this.#queries?.abandon(key);
     await this.#forwarder.drain(this.#role.placed.slotOf(checkKey(key)));
-    await this.#ask(key, ['clear', request, removalTopic]).catch((error: unknown) => {
+    await this.#callOwner(key, ['clear', request, removalTopic]).catch((error: unknown) => {
       if (readField(error, 'code') !== 'not-found') throw error;
     });
   }
@@ -313,30 +313,30 @@ export class KeyedRule {
   }
 
   /**
-   * Waits up to `drainMs` for events and actions, and hands the keys over. With `isForGood`, the local data is erased
+   * Waits up to `drainMs` for events and actions, and hands the keys over. With `isPermanent`, the local data is erased
    * once other nodes have all of it.
    */
-  async leave(drainMs: number, isForGood: boolean): Promise<void> {
+  async leave(drainMs: number, isPermanent: boolean): Promise<void> {
     const { clock } = this.#deps;
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
-    const isIdle = (): boolean => this.#forwarder.isIdle && this.#questions?.isIdle !== false;
+    const isIdle = (): boolean => this.#forwarder.isIdle && this.#queries?.isIdle !== false;
     while ((!isIdle() || state.outbox.size + this.#queue.size > 0) && clock.now() < untilMs) {
       await sleep(clock, 10);
     }
-    this.#stopAnswers?.();
+    this.#stopServingQueries?.();
     this.#queue.drop();
     state.outbox.stop();
     state.time.stop();
     for (const index of this.#slots.keys()) this.#flush(index);
     const lostCount = this.#lostCount;
     await this.#role.placed.leave();
-    if (isForGood && this.#lostCount === lostCount) await this.erase();
+    if (isPermanent && this.#lostCount === lostCount) await this.erase();
   }
 
   /** Deletes all state of the rule on this node. */
   erase(): Promise<void> {
-    this.#stopAnswers?.();
+    this.#stopServingQueries?.();
     this.#queue.drop();
     this.state.outbox.stop();
     this.state.time.stop();
@@ -363,13 +363,13 @@ export class KeyedRule {
     return new TenantQueue({ ...this.#deps, quota, mayRun, run });
   }
 
-  #forward(index: number, taken: ForwardedEvent, mayAsk: boolean, isServed: boolean): Promise<void> | undefined {
+  #forward(index: number, taken: ForwardedEvent, mayQuery: boolean, isServed: boolean): Promise<void> | undefined {
     const refusal = isServed ? this.#findEarlyRefusal(index, taken) : undefined;
     if (refusal !== undefined) return Promise.reject(refusal);
-    if (mayAsk && this.state.mayQuery && this.#questions !== undefined) {
-      return this.#questions.add(index, taken, isServed);
+    if (mayQuery && this.state.mayQuery && this.#queries !== undefined) {
+      return this.#queries.add(index, taken, isServed);
     }
-    this.#questions?.abandon(taken.key);
+    this.#queries?.abandon(taken.key);
     return this.#forwarder.add(index, taken);
   }
 
@@ -401,9 +401,9 @@ export class KeyedRule {
     this.state.writeForOthers(slot);
   }
 
-  async #ask<Answer extends readonly unknown[]>(key: string, request: OwnerRequest): Promise<Answer> {
+  async #callOwner<Result extends readonly unknown[]>(key: string, request: OwnerRequest): Promise<Result> {
     const { codec } = this.#deps;
-    return readList<Answer>(
+    return readList<Result>(
       codec,
       await this.#role.call({ key: checkKey(key), body: writeList(codec, request), repeat: true }),
     );
@@ -435,15 +435,15 @@ export class KeyedRule {
 
   #run(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): CallResult {
     const { state } = this;
-    const answer = writeList(this.#deps.codec, [this.#answer(slot, key, request, events)]);
-    if (request[0] === 'describe' || request[0] === 'latest') return { answer };
+    const response = writeList(this.#deps.codec, [this.#execute(slot, key, request, events)]);
+    if (request[0] === 'describe' || request[0] === 'latest') return { answer: response };
     // The changes are stored with the response, so that a retried call counts once. The write at the end of the turn
     // releases their outputs.
     const { changes, confirmed } = state.store.takeChanges(slot);
-    return { answer, others: changes, confirmed };
+    return { answer: response, others: changes, confirmed };
   }
 
-  #answer(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): unknown {
+  #execute(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): unknown {
     const { store, time } = this.state;
     if (request[0] === 'events') return this.#takeForwarded(slot, request[1], events);
     if (request[0] === 'latest') {
@@ -480,8 +480,8 @@ export class KeyedRule {
     const { cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
-    const kept = events.filter(({ id }) => id !== undefined);
-    const fillMax = Math.max(...kept.map(({ event }) => findFillMax(event.headers)));
+    const withId = events.filter(({ id }) => id !== undefined);
+    const fillMax = Math.max(...withId.map(({ event }) => findFillMax(event.headers)));
     const isStored = this.#findStored(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
@@ -501,7 +501,7 @@ export class KeyedRule {
       const ageMs = nowMs - takenMs - aheadMs;
       this.#takeOne(slot, { key, event, id, takenMs: this.#keepsTime(ageMs, id) ? nowMs - ageMs : nowMs }, ids);
     }
-    this.#remember(slot, [...ids], events);
+    this.#storeIds(slot, [...ids], events);
     return refusal;
   }
 
@@ -545,7 +545,7 @@ export class KeyedRule {
   }
 
   /** Adds the ids to the same write as the effects of their events. */
-  #remember(slot: OwnedSlot, ids: readonly string[], [first]: readonly ForwardedEvent[]): void {
+  #storeIds(slot: OwnedSlot, ids: readonly string[], [first]: readonly ForwardedEvent[]): void {
     if (ids.length === 0) return;
     const { codec, quota } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;

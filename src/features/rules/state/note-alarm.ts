@@ -3,7 +3,7 @@ import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
-import { KeptOutputs } from '../kept-outputs.js';
+import { OutputTracker } from '../kept-outputs.js';
 import type { RemovedDevices } from './removed-devices.js';
 
 /**
@@ -40,7 +40,7 @@ export function noteAlarm(
     value: alarm.value,
   });
   const id = `${alarm.id}/${change}/${atMs}`;
-  const kept = notes.add({
+  const stored = notes.add({
     kind: 'alarm',
     product,
     device: device?.id,
@@ -49,7 +49,7 @@ export function noteAlarm(
     value,
     id,
   });
-  if (cause !== undefined) KeptOutputs.find(cause)?.waitFor(kept);
+  if (cause !== undefined) OutputTracker.find(cause)?.waitFor(stored);
 }
 
 /** True if an output has the shape of an alarm, as the outputs of a rule with `alarm` do. */

@@ -6,7 +6,7 @@ import { endTurnWith } from '../../../base/time/slices.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
-import type { KeptOutputs } from '../kept-outputs.js';
+import type { OutputTracker } from '../kept-outputs.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
@@ -33,7 +33,7 @@ export interface OutboxDeps {
   /** Runs the actions for an output. Never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
   /** Set with replication: the record of an output then stays until everything that its actions sent is stored. */
-  readonly createOutputs?: (() => KeptOutputs) | undefined;
+  readonly createOutputs?: (() => OutputTracker) | undefined;
   /** No output starts while this returns true. */
   readonly isHeld?: (() => boolean) | undefined;
   /** Called when `sweep` has records to delete. */
@@ -58,12 +58,12 @@ const pauseRetryMs = 2;
  * action. Only then does `hasWaitingRequest` see their requests. Otherwise thousands would start only to wait for one
  * server.
  */
-const begunAtOnce = 2;
+const startsPerTurnMax = 2;
 /**
  * Running outputs may use this many times the heap of queued ones. Their limit delays an output, while that of the
  * queue only keeps it encoded.
  */
-const begunFactor = 4;
+const runningHeapFactor = 4;
 /**
  * From this fill ratio on, outputs are decoded beyond the byte budget of a turn, because the rule would soon have to
  * refuse events.
@@ -108,7 +108,7 @@ export class Outbox {
   /** Heap used by the outputs that wait in decoded form. */
   #decodedBytes = 0;
   /** Heap used by the outputs whose actions are running. */
-  #begunBytes = 0;
+  #runningBytes = 0;
   /**
    * Number of running actions that count against `concurrencyMax`. It is an object, so that `overtakeBegun` can replace
    * it while older actions still decrement theirs.
@@ -119,8 +119,8 @@ export class Outbox {
   /** Finished outputs whose records the next `sweep` deletes. */
   #sweptOnce: PendingOutput[] = [];
   #isStopped = false;
-  #isRetryPlanned = false;
-  #isTurnPlanned = false;
+  #isRetryScheduled = false;
+  #isTurnScheduled = false;
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
@@ -311,14 +311,14 @@ export class Outbox {
     let bytes = 0;
     let begunCount = 0;
     while (this.#running.count < this.#deps.concurrencyMax && !this.#isStopped) {
-      if (this.#begunBytes > begunFactor * this.#deps.capacity.decodedBytes) break;
+      if (this.#runningBytes > runningHeapFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
       if (pending === undefined) break;
       if (this.#mustWait()) {
         this.#retryLater();
         break;
       }
-      if (begunCount >= begunAtOnce && this.#deps.quota !== undefined) {
+      if (begunCount >= startsPerTurnMax && this.#deps.quota !== undefined) {
         this.#runNextTurn();
         break;
       }
@@ -339,44 +339,48 @@ export class Outbox {
     const outputs = this.#deps.createOutputs?.();
     const output = this.#takeOutput(pending);
     const running = this.#deps.run(outputs?.attach(output) ?? output);
-    if (running === undefined) this.#finishWhenKept(pending, outputs);
+    if (running === undefined) this.#finishWhenStored(pending, outputs);
     else void this.#awaitActions(pending, running, outputs);
     return running !== undefined;
   }
 
   #runNextTurn(): void {
-    if (this.#isTurnPlanned) return;
-    this.#isTurnPlanned = true;
+    if (this.#isTurnScheduled) return;
+    this.#isTurnScheduled = true;
     endTurnWith(this.#deps.clock, () => {
-      this.#isTurnPlanned = false;
+      this.#isTurnScheduled = false;
       this.#runNext();
     });
   }
 
   #retryLater(): void {
-    if (this.#isRetryPlanned) return;
+    if (this.#isRetryScheduled) return;
     const { clock, outputScheduler } = this.#deps;
-    this.#isRetryPlanned = true;
+    this.#isRetryScheduled = true;
     clock.setTimer(after(clock.now(), outputScheduler === undefined ? quotaRetryMs : pauseRetryMs), () => {
-      this.#isRetryPlanned = false;
+      this.#isRetryScheduled = false;
       this.#runNext();
     });
   }
 
-  async #awaitActions(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
+  async #awaitActions(
+    pending: PendingOutput,
+    running: Promise<void>,
+    outputs: OutputTracker | undefined,
+  ): Promise<void> {
     const counted = this.#running;
     counted.count += 1;
-    this.#begunBytes += pending.decodedBytes;
+    this.#runningBytes += pending.decodedBytes;
     await running;
-    this.#begunBytes -= pending.decodedBytes;
+    this.#runningBytes -= pending.decodedBytes;
     counted.count -= 1;
-    this.#finishWhenKept(pending, outputs);
+    this.#finishWhenStored(pending, outputs);
     this.#runNext();
   }
 
-  #finishWhenKept(pending: PendingOutput, outputs: KeptOutputs | undefined): void {
+  #finishWhenStored(pending: PendingOutput, outputs: OutputTracker | undefined): void {
     if (outputs === undefined) this.#finish(pending);
-    else void outputs.whenStored().then((isKept) => (isKept ? this.#finish(pending) : undefined));
+    else void outputs.whenStored().then((isStored) => (isStored ? this.#finish(pending) : undefined));
   }
 
   /**

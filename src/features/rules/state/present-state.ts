@@ -14,7 +14,7 @@ import { quotaRetryMs } from '../../../expression/budget.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import type { RuleMessage } from '../api.js';
-import type { RuleFacts } from '../facts/rule-facts.js';
+import type { RuleAttributes } from '../facts/rule-facts.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import { singleKey } from '../machine/rule-plan.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -35,7 +35,7 @@ export interface PresentStateDeps {
   readonly rule: CompiledRule;
   readonly keyed: KeyedRule;
   readonly latest: LatestValues | undefined;
-  readonly facts: RuleFacts | undefined;
+  readonly facts: RuleAttributes | undefined;
   readonly uptime: Uptime | undefined;
 }
 
@@ -69,10 +69,10 @@ const quietFailuresMax = 3;
 export class PresentState {
   readonly #deps: PresentStateDeps;
   /** Topic patterns of the `latest` joins to backfill. */
-  readonly #joined: readonly string[];
+  readonly #joinSources: readonly string[];
   /** Topic patterns whose current values the alarm evaluates. Empty if the alarm is not backfilled. */
-  readonly #judged: readonly string[];
-  readonly #judgedPatterns: readonly TopicPattern[];
+  readonly #alarmSources: readonly string[];
+  readonly #alarmPatterns: readonly TopicPattern[];
   readonly #pause: () => Promise<void>;
   readonly #stopChanges: Unlisten | undefined;
   /**
@@ -84,7 +84,7 @@ export class PresentState {
   #failureCount = 0;
   #lastError: unknown;
   /** Withdraws the error report about failing rounds, if one was made. */
-  #endTrouble: (() => void) | undefined;
+  #clearError: (() => void) | undefined;
   #cancel: CancelTimer | undefined;
   #isStopped = false;
 
@@ -94,19 +94,21 @@ export class PresentState {
     const { alarm, window, hasOwnKeys } = rule.plan;
     this.#deps = deps;
     this.#pause = createYield(clock);
-    this.#joined = rule.joins.flatMap(({ kind, source }) => (kind === 'latest' && hasPresent(source) ? [source] : []));
+    this.#joinSources = rule.joins.flatMap(({ kind, source }) =>
+      kind === 'latest' && hasPresent(source) ? [source] : [],
+    );
     // Windows and `times` count events, and backfilled events are not new. For a shared key, the result would depend on
     // the order of the list.
     const isFilled = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
-    this.#judged = isFilled ? rule.from.filter(hasPresent) : [];
-    this.#judgedPatterns = this.#judged.flatMap((text) => parsePattern(text));
-    keyed.state.isJudgedLater = this.#judged.length > 0 ? this.#isOfLostNode : undefined;
-    if (this.#joined.length > 0) {
+    this.#alarmSources = isFilled ? rule.from.filter(hasPresent) : [];
+    this.#alarmPatterns = this.#alarmSources.flatMap((text) => parsePattern(text));
+    keyed.state.isJudgedLater = this.#alarmSources.length > 0 ? this.#isOfLostNode : undefined;
+    if (this.#joinSources.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
       keyed.holdEvents(endsInTime(clock, holdMs, filled));
-      void filled.then(() => this.#plan(firstRoundMs));
-    } else if (this.#judged.length > 0) this.#plan(firstRoundMs);
-    if (this.#judged.length > 0) this.#stopChanges = deps.facts?.onChange((device) => this.#onChange(device));
+      void filled.then(() => this.#schedule(firstRoundMs));
+    } else if (this.#alarmSources.length > 0) this.#schedule(firstRoundMs);
+    if (this.#alarmSources.length > 0) this.#stopChanges = deps.facts?.onChange((device) => this.#onChange(device));
   }
 
   stop(): void {
@@ -114,7 +116,7 @@ export class PresentState {
     this.#endGrace();
     this.#cancel?.();
     this.#stopChanges?.();
-    this.#endTrouble?.();
+    this.#clearError?.();
   }
 
   /**
@@ -125,7 +127,7 @@ export class PresentState {
   readonly #isOfLostNode = ({ topic, value }: RuleEvent): boolean => {
     if (!topic.startsWith('/device-state/') || readField(value, 'reason') !== 'node-lost') return false;
     const segments = topicToSegments(topic);
-    return this.#judgedPatterns.some(({ text }) => matchesPattern(text, segments));
+    return this.#alarmPatterns.some(({ text }) => matchesPattern(text, segments));
   };
 
   #endGrace(): void {
@@ -133,7 +135,7 @@ export class PresentState {
     if (state.isJudgedLater === this.#isOfLostNode) state.isJudgedLater = undefined;
   }
 
-  #plan(waitMs: number): void {
+  #schedule(waitMs: number): void {
     const { clock } = this.#deps;
     if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void this.#run());
   }
@@ -146,22 +148,22 @@ export class PresentState {
     const { keyed, clock } = this.#deps;
     const isLast = this.#isLastRound();
     const owned = keyed.listOwned();
-    const isNew = (slot: symbol): boolean => this.#judged.length > 0 && this.#filled?.has(slot) !== true;
+    const isNew = (slot: symbol): boolean => this.#alarmSources.length > 0 && this.#filled?.has(slot) !== true;
     const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
-    if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#plan(firstRoundMs);
+    if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#schedule(firstRoundMs);
     if (isLast) this.#endGrace();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
       await this.#fillAlarms(isLast);
       const isWhole = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
-      if (!isWhole && this.#judged.length > 0) throw new ClusterError('unavailable', 'some keys had no owner');
+      if (!isWhole && this.#alarmSources.length > 0) throw new ClusterError('unavailable', 'some keys had no owner');
     });
-    if (!isDone) return this.#plan(retryPauseMs(clock, afterFailure, this.#lastError, this.#failureCount));
+    if (!isDone) return this.#schedule(retryPauseMs(clock, afterFailure, this.#lastError, this.#failureCount));
     [this.#filled, this.#failureCount] = [new Set(owned.keys()), 0];
-    this.#endTrouble?.();
-    this.#endTrouble = undefined;
+    this.#clearError?.();
+    this.#clearError = undefined;
     // The rule may have been paused during the round.
-    return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
+    return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#schedule(firstRoundMs);
   }
 
   #isLastRound(): boolean {
@@ -179,7 +181,7 @@ export class PresentState {
       if (this.#isStopped) return true;
       this.#failureCount += 1;
       this.#lastError = error;
-      if (this.#failureCount > quietFailuresMax) this.#endTrouble ??= monitor.reportPresentStateError(error);
+      if (this.#failureCount > quietFailuresMax) this.#clearError ??= monitor.reportPresentStateError(error);
       else logger.debug('a rule could not read the present state, and retries', { rule: rule.name, error });
       return false;
     }
@@ -194,9 +196,9 @@ export class PresentState {
     const { product, id } = nameToRef(device);
     const topic = reportTopic({ product: toOwnName(product), id });
     if (readReports === undefined || !monitor.hasFailed(topic)) return;
-    const bare = this.#toMessage(createSubscriptionFilter(this.#judged), topic, null);
+    const bare = this.#toMessage(createSubscriptionFilter(this.#alarmSources), topic, null);
     const mayBegin = (key: string): boolean => keyed.serves(key) && !keyed.state.isPaused && monitor.hasFailed(topic);
-    outsideCalls(async () => this.#judge(bare, await readReports(device), mayBegin)).catch((error: unknown) =>
+    outsideCalls(async () => this.#evaluate(bare, await readReports(device), mayBegin)).catch((error: unknown) =>
       monitor.report(error),
     );
   }
@@ -214,7 +216,7 @@ export class PresentState {
 
   async #fillJoins(): Promise<void> {
     const { keyed, latest, monitor } = this.#deps;
-    for await (const present of this.#each(this.#joined)) {
+    for await (const present of this.#each(this.#joinSources)) {
       const { topic } = present;
       if (latest?.get(topic) !== undefined) continue;
       const { whole } = await present.read();
@@ -228,16 +230,16 @@ export class PresentState {
 
   async #fillAlarms(isLast: boolean): Promise<void> {
     const { state } = this.#deps.keyed;
-    if (this.#judged.length === 0 || this.#isStopped) return;
-    const filter = createSubscriptionFilter(this.#judged);
+    if (this.#alarmSources.length === 0 || this.#isStopped) return;
+    const filter = createSubscriptionFilter(this.#alarmSources);
     const judged = new Set<string>();
     state.judgedKeys = judged;
     try {
-      for await (const present of this.#each(this.#judged)) {
+      for await (const present of this.#each(this.#alarmSources)) {
         const { topic, sinceMs, mayReturn } = present;
         const bare = this.#toMessage(filter, topic, null);
         if ((mayReturn === true && !isLast) || !this.#mayNeed(bare, sinceMs)) continue;
-        await this.#judge(bare, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
+        await this.#evaluate(bare, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
     } finally {
       if (state.judgedKeys === judged) state.judgedKeys = undefined;
@@ -254,7 +256,11 @@ export class PresentState {
     return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
   }
 
-  async #judge(bare: RuleMessage, parts: readonly PresentEvent[], mayBegin: (key: string) => boolean): Promise<void> {
+  async #evaluate(
+    bare: RuleMessage,
+    parts: readonly PresentEvent[],
+    mayBegin: (key: string) => boolean,
+  ): Promise<void> {
     const { keyed, facts, rule } = this.#deps;
     const begin = (message: RuleMessage): undefined => {
       this.#begin(message, mayBegin);

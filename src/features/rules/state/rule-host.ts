@@ -8,11 +8,11 @@ import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
 import type { FindModel } from '../check/model-check.js';
-import type { FactsLease } from '../facts/device-cache.js';
+import type { AttributesLease } from '../facts/device-cache.js';
 import type { MuteTable } from '../mutes/mute-table.js';
 import type { QueueHost } from '../receivers/stored-queue.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
-import type { ChangeAnswer } from './change-questions.js';
+import type { ChangeQueryResult } from './change-questions.js';
 import type { Uptime } from '../../devices/api/uptime.js';
 import type { RetainedRecords } from '../../../state/placement/api/spared-records.js';
 
@@ -32,7 +32,7 @@ export interface RuleHost {
   /** Queries the directory for removed devices. If undefined, a rule learns of removals only from their events. */
   readonly findRemovals?: FindRemovals;
   /** Provides device attributes, for rules that read the device of an event. `quota` is set for a tenant's rule. */
-  openFacts?(quota: TenantQuota | undefined): FactsLease;
+  openFacts?(quota: TenantQuota | undefined): AttributesLease;
   /**
    * Yields the current state of the topics that match the patterns: device states, latest values and retained messages.
    * If undefined, a rule starts empty.
@@ -64,13 +64,13 @@ export interface RuleHost {
 /** Provides the devices whose reports match topic patterns. Device names are cluster-wide. */
 export interface DeviceFeed {
   /**
-   * Subscribes to changes in the directory. `onDoubt` is called when changes may have been missed. `ready` resolves
+   * Subscribes to changes in the directory. `onPossibleGap` is called when changes may have been missed. `ready` resolves
    * when all nodes know the subscription, and never rejects.
    */
   follow(
     patterns: readonly string[],
     onChange: (device: ListedDevice) => void,
-    onDoubt: (cause: 'loss' | 'members') => void,
+    onPossibleGap: (cause: 'loss' | 'members') => void,
   ): { readonly ready: Promise<unknown>; stop(): void };
   /** Yields the matching devices in pages. */
   list(patterns: readonly string[]): AsyncIterable<readonly ListedDevice[]>;
@@ -118,18 +118,18 @@ export interface RuleCluster {
   /** True while a node with rules runs a release that does not support held events. */
   hasOldNodes?(): boolean;
   /** Sends and serves change queries. If undefined, every event is forwarded to the owner of its key. */
-  readonly questions?: RuleQuestions;
+  readonly questions?: RuleQueries;
   /** The mutes of the cluster. If undefined, no alarm is muted. */
   readonly mutes?: Pick<MuteTable, 'finderFor'>;
 }
 
 /** The transport of change queries, with which the nodes of a rule check whether events would change any state. */
-export interface RuleQuestions {
-  serve(role: string, answer: (events: Uint8Array) => ChangeAnswer): Unlisten;
+export interface RuleQueries {
+  serve(role: string, respond: (events: Uint8Array) => ChangeQueryResult): Unlisten;
   /** Returns `undefined` if the key has no owner, or its owner runs an earlier release. */
   findOwner(role: string, key: string): string | undefined;
   /** Sends a query to an owner. Never rejects: if there is no response in time, the result is empty. */
-  query(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer>;
+  query(owner: string, role: string, events: Uint8Array): Promise<ChangeQueryResult>;
 }
 
 /** A table of rows, indexed by key. */

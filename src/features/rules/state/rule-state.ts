@@ -14,7 +14,7 @@ import { keyCostBytes, NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { stateKeyOf } from './alarm-topic.js';
-import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
+import { DryRun, isSameState, mayStayUnchanged, type UnchangedOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { KeyTimers, quietMs } from './key-timers.js';
@@ -56,14 +56,14 @@ const writeAfterMs = 150;
  */
 const changedMax = 1024;
 /** Cost of registering a record without decoding it, in equivalent bytes read. */
-const namedBytes = 64;
+const registerCostBytes = 64;
 /**
  * Timeout for reading the latest values of a device. The event is then evaluated without them, because an alarm must
  * not depend on the directory.
  */
 const recallMsMax = 3000;
 /** Poll interval with which the timers check whether the backlog has ended. */
-const backlogLookMs = 250;
+const backlogPollMs = 250;
 /** Size above which the changes of a slot are split into several writes. */
 const writeBytesMax = 8 * 1024 * 1024;
 
@@ -104,7 +104,7 @@ export class RuleState {
   /** When the next delayed write is due, or `Infinity` if none is scheduled. */
   #writeMs = Infinity;
   /** True if a write of the slots with new outputs is scheduled for the end of the turn. */
-  #isCommitPlanned = false;
+  #isCommitScheduled = false;
   /** When the current pause began, or `undefined` if the rule is not paused. */
   #pausedMs: number | undefined;
   /** The output of the event that is being processed, for watchers. */
@@ -143,7 +143,7 @@ export class RuleState {
     );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.readings = new NewestReadings(plan.name, deps.keysMax, deps.quota);
-    this.outbox = new Outbox({ ...deps, finished: () => this.scheduleWrite(), added: () => this.#planCommit() });
+    this.outbox = new Outbox({ ...deps, finished: () => this.scheduleWrite(), added: () => this.#scheduleCommit() });
     this.#timers = new KeyTimers({
       ...deps,
       store: this.store,
@@ -307,9 +307,9 @@ export class RuleState {
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
     scheduler?.open();
-    const turns = this.#useDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
+    const changesAlarm = this.#useDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
     scheduler?.close();
-    return turns;
+    return changesAlarm;
   }
 
   /** Recovers the newest reading of a key from the latest values of its device. Never rejects. */
@@ -335,20 +335,20 @@ export class RuleState {
    * Serves a change query. Returns for each event its outcome if it changes nothing, so that it completes without a
    * write, and otherwise `null`.
    */
-  evaluateQuery(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
+  evaluateQuery(events: readonly ForwardedEvent[]): readonly (UnchangedOutcome | null)[] {
     // Keys with a change, whose events are all forwarded. Later events are not evaluated, because their reading would
     // make the earlier ones late.
     const changed = new Set<string>();
     if (this.#writeMs === Infinity) this.#followClock();
     const nowMs = this.time.now();
     return events.map((taken) => {
-      const outcome = changed.has(taken.key) ? null : this.#judge(taken, nowMs);
+      const outcome = changed.has(taken.key) ? null : this.#evaluateQuery(taken, nowMs);
       if (outcome === null) changed.add(taken.key);
       return outcome;
     });
   }
 
-  #judge({ key, event }: ForwardedEvent, nowMs: number): QuietOutcome | null {
+  #evaluateQuery({ key, event }: ForwardedEvent, nowMs: number): UnchangedOutcome | null {
     const { store } = this;
     const { scheduler } = this.#deps;
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
@@ -630,7 +630,7 @@ export class RuleState {
       } else if (latest === undefined) slot.changes.push({ key, value: undefined });
       else {
         latest.postpone({ slot, key, record, failed: this.#dropRecord });
-        return namedBytes;
+        return registerCostBytes;
       }
     } catch (error) {
       this.#dropRecord(error, { slot, key });
@@ -673,15 +673,15 @@ export class RuleState {
     } catch (error) {
       this.#deps.monitor.outputFailed(error, output);
     }
-    this.#planCommit();
+    this.#scheduleCommit();
   }
 
-  #planCommit(): void {
+  #scheduleCommit(): void {
     const { slots, clock } = this.#deps;
-    if (this.#isCommitPlanned) return;
-    this.#isCommitPlanned = true;
+    if (this.#isCommitScheduled) return;
+    this.#isCommitScheduled = true;
     clock.afterTurn(() => {
-      this.#isCommitPlanned = false;
+      this.#isCommitScheduled = false;
       for (const one of slots.values()) if (one.unconfirmed.length > 0) this.write(one);
     });
   }
@@ -717,7 +717,7 @@ export class RuleState {
   }
 
   #arm(): void {
-    const timerMs = this.hasBacklog ? this.time.now() + backlogLookMs : this.#timers.nextMs;
+    const timerMs = this.hasBacklog ? this.time.now() + backlogPollMs : this.#timers.nextMs;
     this.time.wakeAt(Math.min(this.#writeMs, timerMs));
   }
 }

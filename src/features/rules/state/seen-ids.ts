@@ -5,7 +5,7 @@ import type { MemoryAccount } from '../quota/tenant-quota.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
 
 /** How long ids are retained. A device retransmits a report within this time. */
-const keepMs = 600_000;
+const retentionMs = 600_000;
 
 /** Memory overhead of an id or a batch, besides its characters. */
 const idBytes = 80;
@@ -92,7 +92,7 @@ export class SeenIds {
 
   #isOld(batch: Batch, nowMs: number): boolean {
     const atMs = Math.max(batch.atMs, this.#agesFromMs ?? nowMs);
-    const overMs = nowMs - atMs - keepMs;
+    const overMs = nowMs - atMs - retentionMs;
     return overMs > 0 && (this.#clock === undefined || overMs > uncertaintyMs(this.#clock, atMs));
   }
 

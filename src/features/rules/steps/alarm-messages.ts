@@ -83,10 +83,10 @@ export class AlarmMessages {
     const { topic, value, headers, source, captures, variables, facts, output, id = '' } = message;
     const { step = '' } = context;
     const [line, marks] = [lineOf(step, message), NotifySteps.of(context)?.marksOf(step)];
-    const kept = { topic, value, headers, source, captures, variables, facts, output, delay: { step, id, marks } };
+    const stored = { topic, value, headers, source, captures, variables, facts, output, delay: { step, id, marks } };
     // Each delay needs its own id, because the record of the previous delay is deleted when this step completes.
     const recordId = `${id}/${hashText(line) >>> 0}/${state.time.now()}+${Math.ceil(waitMs)}`;
-    state.delay(stateKeyOf(message), line, { ...kept, id: recordId }, waitMs);
+    state.delay(stateKeyOf(message), line, { ...stored, id: recordId }, waitMs);
   }
 }
 

@@ -54,13 +54,13 @@ class CommandNode implements RuleNode {
       result = await this.#send(withStepId(this.#context, message), device, name, input);
     } catch (error) {
       const { code, message: why } = ClusterError.from(error, 'internal');
-      this.#publishAnswer(message, { ...about(), ok: false, code, error: why });
+      this.#publishResult(message, { ...about(), ok: false, code, error: why });
       throw error;
     }
     const isReplied = result.status === 'replied';
     const value = isReplied ? result.output : result;
     if (isReplied) counters.answered += 1;
-    this.#publishAnswer(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
+    this.#publishResult(message, { ...about(), ok: true, ...(isReplied ? { output: value } : result) });
     output({ ...message, value });
   }
 
@@ -78,11 +78,11 @@ class CommandNode implements RuleNode {
     // Drop two headers of the event: the gateway would act on `wait`, and the id belongs to another output.
     const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
     const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
-    const answer = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
-    return { status: 'replied', output: answer.value };
+    const reply = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
+    return { status: 'replied', output: reply.value };
   }
 
-  #publishAnswer(message: RuleMessage, value: object): void {
+  #publishResult(message: RuleMessage, value: object): void {
     const { answerTo } = this.#settings;
     if (answerTo === undefined) return;
     const topic = answerTo(message);

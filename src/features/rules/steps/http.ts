@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';
 import { writeResponseJson } from '../../../io/codec/json-writer.js';
-import type { HttpAnswer } from '../api/rule-services.js';
+import type { HttpResponse } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
 import { checkServer, secretMark, type SecretText, toOutline } from '../fields/read-secret.js';
@@ -79,7 +79,7 @@ export async function sendRequest(
   context: RuleContext,
   message: RuleMessage,
   value: unknown,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const services = servicesOf(context);
   const { method, timeoutMs } = target;
   const { body, headers } = await encodeBody(context.clock, value);
@@ -93,18 +93,18 @@ export async function sendRequest(
   // The path of a webhook is a secret, even if it does not come from a variable.
   secrets.add(url.replace(/^\w+:\/\/[^/?]*/, ''));
   const secure = await target.tls(message, new UsedSecrets(services));
-  const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
-  const { status } = answer;
-  if (status >= 200 && status < 300) return answer;
+  const response = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
+  const { status } = response;
+  if (status >= 200 && status < 300) return response;
   const code = status >= 500 || status === 408 || status === 429 ? 'unavailable' : 'rejected';
   const why =
     status < 400
       ? 'redirects are not followed, so give the final URL'
-      : secrets.redact(toJson(answer.body)).slice(0, 200);
+      : secrets.redact(toJson(response.body)).slice(0, 200);
   throw new ClusterError(
     code,
     `the server answered ${method} with status ${status}: ${why}`,
-    toRetryAfter(answer, context.clock.wallMs()),
+    toRetryAfter(response, context.clock.wallMs()),
   );
 }
 
@@ -126,8 +126,8 @@ function readUrl(field: FileField): HttpTarget['url'] {
   else checkServer(field, url.outline);
   const nameless = countNameless(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
   return (message) => {
-    const pieces = url.partsOf(message);
-    if (countNameless(toOutline(pieces)) === nameless) return pieces;
+    const parts = url.partsOf(message);
+    if (countNameless(toOutline(parts)) === nameless) return parts;
     throw new ClusterError('invalid-value', 'an empty text, "." or ".." cannot be a part of a URL before its ?');
   };
 }

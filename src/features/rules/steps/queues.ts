@@ -1,7 +1,7 @@
 import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
 import type { RuleOutput } from '../api/rule-services.js';
 import type { FileField } from '../fields/file-field.js';
-import { KeptOutputs } from '../kept-outputs.js';
+import { OutputTracker } from '../kept-outputs.js';
 import type { StepTarget } from '../step-retries.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
@@ -27,7 +27,7 @@ export const bridge: RuleStep<Target> = {
     return createSender(
       { kind: 'bridge', name },
       (message) => toOutput(context, message, topic(message)),
-      (output, isKept) => services.forward(name, isKept ? { ...output, isKept } : output),
+      (output, mustStore) => services.forward(name, mustStore ? { ...output, isKept: mustStore } : output),
     );
   },
 };
@@ -35,14 +35,14 @@ export const bridge: RuleStep<Target> = {
 function createSender(
   target: StepTarget,
   outputOf: (message: RuleMessage) => RuleOutput,
-  send: (output: RuleOutput, isKept: boolean) => Promise<unknown>,
+  send: (output: RuleOutput, mustStore: boolean) => Promise<unknown>,
 ): RuleNode {
-  // The pending or successful attempt of each message. Both `retry` and `KeptOutputs` repeat a step, and only one
+  // The pending or successful attempt of each message. Both `retry` and `OutputTracker` repeat a step, and only one
   // attempt may succeed.
   const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
   return createAction(target.kind, (message) => {
     const output = outputOf(message);
-    const outputs = KeptOutputs.find(message);
+    const outputs = OutputTracker.find(message);
     if (outputs === undefined) return send(output, false);
     return outputs.send(target, () => {
       const attempt = attempts.get(message) ?? send(output, true);

@@ -17,7 +17,7 @@ const keysMax = 100_000;
  * Delay before checking again while a message of the key is in flight. That message may fail, and then starts no
  * period.
  */
-const sendingMs = 5000;
+const inFlightRetryMs = 5000;
 
 /**
  * Lets one message per key pass in each period, even after the rule has moved to another node. A message counts only
@@ -29,12 +29,12 @@ export class RepeatLimit {
   readonly #periodMs: number;
   readonly #shared: ReturnType<RuleServices['map']>;
   /** By key, the monotonic time until which messages are suppressed. It is `Infinity` while a message is in flight. */
-  readonly #closedUntil: KeyTimes;
+  readonly #blockedUntil: KeyTimes;
 
   constructor(context: RuleContext, periodMs: number) {
     this.#context = context;
     this.#periodMs = periodMs;
-    this.#closedUntil = createTimes(context, keysMax);
+    this.#blockedUntil = createTimes(context, keysMax);
     this.#shared = servicesOf(context).map(repeatLimitMap);
   }
 
@@ -46,16 +46,16 @@ export class RepeatLimit {
     const { clock, rule, step = '' } = this.#context;
     const whole = `${rule}/${step}/${given}`;
     const key = whole.length > 300 ? `${rule}/${whole.length}/${hashText(whole)}` : whole;
-    const closedMs = (this.#closedUntil.get(key) ?? -Infinity) - clock.now();
-    if (closedMs > 0) return closedMs === Infinity ? Math.min(sendingMs, this.#periodMs) : closedMs;
-    this.#close(key, Infinity);
+    const closedMs = (this.#blockedUntil.get(key) ?? -Infinity) - clock.now();
+    if (closedMs > 0) return closedMs === Infinity ? Math.min(inFlightRetryMs, this.#periodMs) : closedMs;
+    this.#block(key, Infinity);
     const leftMs = await this.#readTimeLeft(key);
     if (leftMs > 0) {
-      this.#close(key, leftMs);
+      this.#block(key, leftMs);
       return leftMs;
     }
-    await send().finally(() => this.#closedUntil.delete(key));
-    this.#close(key, this.#periodMs);
+    await send().finally(() => this.#blockedUntil.delete(key));
+    this.#block(key, this.#periodMs);
     await Promise.allSettled([this.#shared.set(key, clock.wallMs(), { ttlMs: this.#periodMs })]);
     return 0;
   }
@@ -66,7 +66,7 @@ export class RepeatLimit {
     return this.#periodMs - Math.max(0, this.#context.clock.wallMs() - last.value);
   }
 
-  #close(key: string, forMs: number): void {
-    this.#closedUntil.set(key, this.#context.clock.now() + forMs);
+  #block(key: string, forMs: number): void {
+    this.#blockedUntil.set(key, this.#context.clock.now() + forMs);
   }
 }

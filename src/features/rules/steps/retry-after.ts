@@ -1,12 +1,12 @@
 import { textToTime } from '../../../base/date-text.js';
 import { readField } from '../../../base/errors.js';
-import type { HttpAnswer } from '../api/rule-services.js';
+import type { HttpResponse } from '../api/rule-services.js';
 
 /** Cap on `Retry-After`, so that a wrong header cannot block an address for days. */
 const retryAfterMaxMs = 3_600_000;
 
 /** Converts the `Retry-After` header, in seconds or as a date, to the `details` of an error. */
-export function toRetryAfter({ retryAfter = '' }: HttpAnswer, wallMs: number): { readonly details?: unknown } {
+export function toRetryAfter({ retryAfter = '' }: HttpResponse, wallMs: number): { readonly details?: unknown } {
   const pauseMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : (textToTime(retryAfter) ?? 0) - wallMs;
   return pauseMs > 0 ? { details: { retryAfterMs: Math.min(pauseMs, retryAfterMaxMs) } } : {};
 }

@@ -3,9 +3,9 @@ import { ClusterError, type ErrorCode, readField } from '../../../base/errors.js
 import { waitFor } from '../../../base/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
-import { KeptOutputs } from '../kept-outputs.js';
+import { OutputTracker } from '../kept-outputs.js';
 import { countHop } from '../rule-hops.js';
-import { awaitTurnToGiveUp } from '../quota/stuck-work.js';
+import { awaitTurnToAbort } from '../quota/stuck-work.js';
 
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'handler-failed',
@@ -70,7 +70,7 @@ export function withStepId({ step = '' }: RuleContext, message: RuleMessage): Ru
 
 /** Publishes an event of a step, and returns the number of its receivers. */
 export function publishOutput(context: RuleContext, message: RuleMessage, { topic, value, options }: Draft): number {
-  const outputs = KeptOutputs.find(message);
+  const outputs = OutputTracker.find(message);
   const id = outputs && findActionId(context, message);
   if (outputs !== undefined && id !== undefined) return outputs.publish(topic, value, { ...options, id });
   const { local, nodes, groups } = context.bus.publish(topic, value, options);
@@ -93,6 +93,6 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
 export async function wait({ clock, cancel }: Pick<RuleContext, 'clock' | 'cancel'>, waitMs: number): Promise<void> {
   const isCancelled = await waitFor(clock, waitMs, (done) => cancel.listen(done));
   if (!isCancelled) return;
-  await awaitTurnToGiveUp(clock);
+  await awaitTurnToAbort(clock);
   throw new ClusterError('cancelled', 'the rule stopped while a step waited');
 }

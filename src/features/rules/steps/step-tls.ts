@@ -13,15 +13,15 @@ export type StepTls = (message: RuleMessage, secrets: UsedSecrets) => Promise<{ 
 export function readStepTls(field: FileField | undefined): StepTls {
   if (field === undefined) return () => Promise.resolve({});
   const fields = field.open(tlsFields);
-  const { verify, ...texts } = fields.all();
+  const { verify, ...templates } = fields.all();
   for (const name of pemFields) {
-    const text = texts[name]?.outline ?? secretMark;
+    const text = templates[name]?.outline ?? secretMark;
     if (text === secretMark || isPem(text)) continue;
     fields.required(name).refuse(expectedOf(tlsFields.shape.ca), 'another text');
   }
   return async (message, secrets) => {
     const read: Record<string, string> = {};
-    for (const [name, text] of Object.entries(texts)) read[name] = await secrets.resolve(text.partsOf(message));
+    for (const [name, text] of Object.entries(templates)) read[name] = await secrets.resolve(text.partsOf(message));
     return { tls: { ...read, ...(verify !== undefined && { rejectUnauthorized: verify }) } };
   };
 }

@@ -15,9 +15,9 @@ export class UsedSecrets {
   }
 
   /** Joins the segments of a template, and replaces each secret reference with its value. */
-  async resolve(pieces: readonly (string | NamedSecret)[]): Promise<string> {
+  async resolve(segments: readonly (string | NamedSecret)[]): Promise<string> {
     let text = '';
-    for (const piece of pieces) text += typeof piece === 'string' ? piece : await this.#read(piece);
+    for (const segment of segments) text += typeof segment === 'string' ? segment : await this.#read(segment);
     return text;
   }
 

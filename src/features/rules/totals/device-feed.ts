@@ -6,7 +6,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { eachSelected, findStateName, readLatest } from '../../devices/api/device-facts.js';
 import { refToName } from '../../devices/api/device-names.js';
-import { findProducts, findSeenDevice } from '../facts/device-topics.js';
+import { findProducts, findVisibleDevice } from '../facts/device-topics.js';
 import { reportEnd } from '../facts/fact-names.js';
 import type { DeviceFeed } from '../state/rule-host.js';
 
@@ -18,43 +18,43 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
   const toFilter = (patterns: readonly string[]): ((info: Pick<DeviceInfo, 'device' | 'edge'>) => boolean) => {
     const filter = createSubscriptionFilter(patterns);
     return (info) => {
-      const seen = findSeenDevice(node, tenant, info);
+      const seen = findVisibleDevice(node, tenant, info);
       return seen !== undefined && filter.accepts(seen.root + reportEnd);
     };
   };
   return {
-    follow: (patterns, onChange, onDoubt) => {
-      const isWanted = toFilter(patterns);
+    follow: (patterns, onChange, onStale) => {
+      const isSelected = toFilter(patterns);
       const onState = (event: BusEvent): void => {
         const [device, edge] = [findStateName(event), readField(event.value, 'edge')];
-        if (device === undefined || !isWanted({ device, ...(typeof edge === 'string' && { edge }) })) return;
+        if (device === undefined || !isSelected({ device, ...(typeof edge === 'string' && { edge }) })) return;
         const labels = Object.entries(readField(event.value, 'labels') ?? {});
         onChange({ device, labels: Object.fromEntries(labels.map(([name, text]) => [name, String(text)])) });
       };
-      const onLoss = (): void => onDoubt('loss');
+      const onLoss = (): void => onStale('loss');
       const options = { id: 'devices of a total', onGap: onLoss, onDropped: onLoss };
       const states = node.bus.subscribe('/device-state/*/*', onState, options);
       // A change of membership can hide changes of the directory: a node can die between a change and its announcement,
       // and a joining node can bring stored devices.
       const listMembers = (): string => String(node.members().map(({ name, epoch }) => `${name} ${epoch}`));
       let members = listMembers();
-      const following = node.members$.subscribe(() => {
-        if (members !== listMembers()) onDoubt('members');
+      const memberSubscription = node.members$.subscribe(() => {
+        if (members !== listMembers()) onStale('members');
         members = listMembers();
       });
       return {
-        ready: states.ready({ scope: 'cluster' }).catch(() => onDoubt('members')),
+        ready: states.ready({ scope: 'cluster' }).catch(() => onStale('members')),
         stop: () => {
           states.stop();
-          following.unsubscribe();
+          memberSubscription.unsubscribe();
         },
       };
     },
     async *list(patterns) {
       const products = findProducts(createSubscriptionFilter(patterns).patterns);
       const selectors = products?.map((product) => refToName({ product, id: '*' })) ?? ['*'];
-      const [scope, isWanted] = [selectors.map((one) => toClusterName(tenant, one)), toFilter(patterns)];
-      for await (const page of eachSelected(node, scope, pageLength)) yield page.filter(isWanted);
+      const [scope, isSelected] = [selectors.map((one) => toClusterName(tenant, one)), toFilter(patterns)];
+      for await (const page of eachSelected(node, scope, pageLength)) yield page.filter(isSelected);
     },
     read: (device) => readLatest(node, device),
   };

@@ -82,17 +82,17 @@ export class LiveTotal {
   #readAt = Infinity;
   /** Monotonic time at which the last full read ended. */
   #readEndMs = -Infinity;
-  /** Shortest delay of the next read that `#doubt` has requested during the current read, or `Infinity`. */
-  #doubtWaitMs = Infinity;
+  /** Shortest delay of the next read that `#markStale` has requested during the current read, or `Infinity`. */
+  #resyncDelayMs = Infinity;
   /**
    * Devices that changed since the current full read began, so that their cached entry is newer than the listing.
    * Undefined if no read is running.
    */
   #changed: Set<string> | undefined;
   /** True if a change may have been missed since the last full read began. Initially true. */
-  #hasDoubt = true;
+  #mayBeStale = true;
   /** True once a full read has succeeded. Before that, every total would be too low. */
-  #isRead = false;
+  #isLoaded = false;
   /** Number of consecutive full reads that failed. */
   #failureCount = 0;
   /** Estimated heap size of the table. It is also charged to the tenant's account. */
@@ -104,20 +104,20 @@ export class LiveTotal {
     const { rule, total } = version;
     this.#deps = deps;
     this.#version = version;
-    this.#table = new TotalTable(total, (bytes) => this.#count(bytes));
-    const [onLoss, onMembers] = [(): void => this.#doubt('loss'), (): void => this.#doubt('members')];
+    this.#table = new TotalTable(total, (bytes) => this.#chargeBytes(bytes));
+    const [onLoss, onMembers] = [(): void => this.#markStale('loss'), (): void => this.#markStale('members')];
     const options = { id: `rule ${rule.name} total`, onGap: onLoss, onDropped: onLoss };
-    const topics = total.from.flatMap((text) => [text, text.replace(reportEnd, removalEnd)]);
+    const topics = total.from.flatMap((text) => [text, text.replace(reportEnd, removalSuffix)]);
     const events = bus.subscribe(topics, (event) => this.#onEvent(event), options);
     const changes = devices.follow(
       total.from,
       (device) => this.#onChange(device),
-      (cause) => this.#doubt(cause),
+      (cause) => this.#markStale(cause),
     );
     this.#subscriptions = [events, changes];
     this.#ready = Promise.all([events.ready({ scope: 'cluster' }).catch(onMembers), changes.ready]);
     void this.#read();
-    this.#planTick(0);
+    this.#scheduleTick(0);
   }
 
   /**
@@ -128,13 +128,13 @@ export class LiveTotal {
     const [before, now] = [this.#version.total, next.total].map(({ from, label, paths }) => [from, label, paths]);
     if (this.#isStopped || JSON.stringify(before) !== JSON.stringify(now)) return false;
     this.#version = next;
-    this.#planTick(0);
+    this.#scheduleTick(0);
     return true;
   }
 
   stop(): void {
     if (this.#isStopped) return;
-    this.#count(-this.#bytes);
+    this.#chargeBytes(-this.#bytes);
     this.#isStopped = true;
     this.#cancelTick?.();
     this.#cancelRead?.();
@@ -142,7 +142,7 @@ export class LiveTotal {
   }
 
   /** Accounts for a change in memory use. Throws if an increase would exceed the limit. */
-  #count(bytes: number): void {
+  #chargeBytes(bytes: number): void {
     const { account, monitor, heapLimitBytes = Infinity } = this.#deps;
     if (this.#isStopped) return;
     if (
@@ -189,14 +189,14 @@ export class LiveTotal {
    * Schedules a full read because changes may have been missed. A node loses events when it is overloaded, and a read
    * costs one call per device, so a loss leaves a longer pause between two reads.
    */
-  #doubt(cause: 'loss' | 'members'): void {
-    this.#hasDoubt = true;
+  #markStale(cause: 'loss' | 'members'): void {
+    this.#mayBeStale = true;
     const pauseMs = cause === 'loss' ? readAfterMs.settled : readAfterMs.doubt;
-    if (this.#changed !== undefined) this.#doubtWaitMs = Math.min(this.#doubtWaitMs, pauseMs);
-    else this.#planRead(Math.max(readAfterMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
+    if (this.#changed !== undefined) this.#resyncDelayMs = Math.min(this.#resyncDelayMs, pauseMs);
+    else this.#scheduleRead(Math.max(readAfterMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
   }
 
-  #planRead(waitMs: number): void {
+  #scheduleRead(waitMs: number): void {
     const { clock } = this.#deps;
     const at = after(clock.now(), waitMs);
     if (this.#isStopped || at >= this.#readAt) return;
@@ -208,12 +208,12 @@ export class LiveTotal {
   async #read(): Promise<void> {
     const { logger } = this.#deps;
     const changed = new Set<string>();
-    let nextMs = this.#hasDoubt ? readAfterMs.settled : readAfterMs.trust;
-    [this.#changed, this.#hasDoubt, this.#readAt, this.#doubtWaitMs] = [changed, false, Infinity, Infinity];
+    let nextMs = this.#mayBeStale ? readAfterMs.settled : readAfterMs.trust;
+    [this.#changed, this.#mayBeStale, this.#readAt, this.#resyncDelayMs] = [changed, false, Infinity, Infinity];
     try {
       await this.#ready;
       await outsideCalls(() => this.#readAll(changed));
-      [this.#isRead, this.#failureCount] = [true, 0];
+      [this.#isLoaded, this.#failureCount] = [true, 0];
     } catch (error) {
       this.#failureCount += 1;
       nextMs = Math.min(this.#failureCount * readAfterMs.doubt, readAfterMs.settled);
@@ -222,7 +222,7 @@ export class LiveTotal {
       else logger.debug('a total could not read the directory', { rule: this.#version.rule.name, error });
     }
     [this.#changed, this.#readEndMs] = [undefined, this.#deps.clock.now()];
-    this.#planRead(Math.min(nextMs, this.#doubtWaitMs));
+    this.#scheduleRead(Math.min(nextMs, this.#resyncDelayMs));
   }
 
   async #readAll(changed: ReadonlySet<string>): Promise<void> {
@@ -239,7 +239,7 @@ export class LiveTotal {
   }
 
   async #readOne({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
-    const askedMs = this.#deps.clock.wallMs();
+    const requestedMs = this.#deps.clock.wallMs();
     const { properties, timesMs, orders } = await this.#deps.devices.read(device);
     const attempt = (change: () => void): void => {
       try {
@@ -253,7 +253,7 @@ export class LiveTotal {
     for (const [name, value] of Object.entries(properties)) {
       if (!paths.some(({ path }) => path.startsWith(name))) continue;
       // Subtract 1 ms, so that a report received by this node wins over a stored value with the same time.
-      const timeMs = Math.min(timesMs[name] ?? 0, askedMs) - 1;
+      const timeMs = Math.min(timesMs[name] ?? 0, requestedMs) - 1;
       const order = orders?.find(([one]) => one === name)?.[1];
       attempt(() => this.#table.take(device, { properties: { [name]: value } }, timeMs, order));
     }
@@ -263,7 +263,7 @@ export class LiveTotal {
    * Schedules the next tick at a multiple of `everyMs`, so that two owners of a key emit the same timestamp. If the
    * previous timer fired early, its time `lastMs` is not repeated.
    */
-  #planTick(lastMs: number): void {
+  #scheduleTick(lastMs: number): void {
     const { clock } = this.#deps;
     const version = this.#version;
     const { everyMs } = version.total;
@@ -275,7 +275,7 @@ export class LiveTotal {
     this.#cancelTick = clock.setTimer(after(clock.now(), timeMs - nowMs), () => {
       void this.#tick(version, Math.round(timeMs))
         .catch((error: unknown) => this.#report(error))
-        .finally(() => this.#planTick(timeMs));
+        .finally(() => this.#scheduleTick(timeMs));
     });
   }
 
@@ -284,7 +284,7 @@ export class LiveTotal {
     const { clock, monitor } = this.#deps;
     const isOver = (): boolean => this.#isStopped || this.#version !== version || keyed.state.isPaused;
     const isBusy = (): boolean => keyed.state.outbox.fill >= 0.5 || rule.budget?.isLowFor('work') === true;
-    if (!this.#isRead || isOver()) return;
+    if (!this.#isLoaded || isOver()) return;
     const pause = createYield(clock);
     // Include the keys with an active alarm: a key may have lost its last device while no node ran the rule.
     const sums = this.#table.sum(total, timeMs, keyed.findAlarmKeys('', alarmKeysMax));
@@ -302,4 +302,4 @@ export class LiveTotal {
   }
 }
 
-const removalEnd = '/unregistered';
+const removalSuffix = '/unregistered';

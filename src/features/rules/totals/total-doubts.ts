@@ -7,7 +7,7 @@ import type { TotalPlan } from '../machine/rule-plan.js';
 const counterName = /(?:energy|[km]wh|counter|odometer|total)$/i;
 
 /** Returns a warning for each sum that appears to add up cumulative meter counters. */
-export function findTotalDoubts(rule: string, total: TotalPlan | undefined): readonly string[] {
+export function findTotalWarnings(rule: string, total: TotalPlan | undefined): readonly string[] {
   if (total === undefined) return [];
   const by = total.label === undefined ? 'all' : `label:${total.label}`;
   return total.results.flatMap(({ kind, index }) => {

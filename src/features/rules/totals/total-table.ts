@@ -23,7 +23,7 @@ export interface Total {
 export type Totals = ReadonlyMap<string, Total>;
 
 /** The row of one device. */
-interface Member {
+interface DeviceRow {
   /** Key of the total to which the device contributes. Undefined if the device has no usable value for the label. */
   key: string | undefined;
   /** True once the directory has reported the device or its removal. */
@@ -57,7 +57,7 @@ export function toForgottenMs(maxAgeMs: number): number {
 /** The latest values of each device that the totals of a rule need, and their aggregation by key. */
 export class TotalTable {
   readonly #input: TotalInput;
-  readonly #members = new Map<string, Member>();
+  readonly #rows = new Map<string, DeviceRow>();
   /** Time at which each key last had a device. */
   readonly #usedMs = new Map<string, number>();
   /** First segment of each path, which is the name of a property. */
@@ -66,14 +66,14 @@ export class TotalTable {
    * True if keys are qualified by tenant. Each tenant chooses its own labels, so a total over several tenants must
    * separate their keys.
    */
-  readonly #namesTenants: boolean;
+  readonly #qualifiesKeys: boolean;
   readonly #onBytes: (bytes: number) => void;
 
   /** @param onBytes - Called with each change in the table's memory use. It may throw to refuse a new device. */
   constructor(input: TotalInput, onBytes: (bytes: number) => void) {
     this.#input = input;
     this.#roots = input.paths.map(({ path }) => path.split('.', 1)[0] ?? path);
-    this.#namesTenants = spansTenants(input.from);
+    this.#qualifiesKeys = spansTenants(input.from);
     this.#onBytes = onBytes;
   }
 
@@ -83,33 +83,33 @@ export class TotalTable {
    */
   take(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
     const properties = findGoodValues(report) ?? {};
-    const { numbers, orders, removedMs } = this.#open(device);
+    const { numbers, orders, removedMs } = this.#getOrCreate(device);
     if (timeMs <= removedMs) return;
-    let wrong: string | undefined;
+    let invalidPath: string | undefined;
     for (const [index, { path, needsNumber }] of this.#input.paths.entries()) {
       const value = valueAt(properties, path);
       if (isOlderValue(timeMs, numbers[2 * index] ?? 0, order, orders[index])) continue;
-      if (!this.#isNamed(properties, value, index)) continue;
+      if (!this.#setsPath(properties, value, index)) continue;
       orders[index] = order;
       numbers[2 * index] = timeMs;
       if (value === null && readField(report, 'partial') === true) continue;
       const number = value === null || needsNumber ? toNumber(value) : 1;
       numbers[2 * index + 1] = number;
-      if (value !== null && Number.isNaN(number)) wrong = path;
+      if (value !== null && Number.isNaN(number)) invalidPath = path;
     }
-    if (wrong !== undefined) {
-      throw new ClusterError('handler-failed', `total: ${wrong} is not a number, so it is left out`);
+    if (invalidPath !== undefined) {
+      throw new ClusterError('handler-failed', `total: ${invalidPath} is not a number, so it is left out`);
     }
   }
 
   /** Records that the directory lists this device with these labels. */
   setLabels(device: string, labels: Readonly<Record<string, string>>): void {
     const { label } = this.#input;
-    const member = this.#open(device);
+    const row = this.#getOrCreate(device);
     const value = label === undefined ? singleKey : (findLabel(labels, label) ?? '');
-    const key = label !== undefined && this.#namesTenants ? toClusterName(findTenant(device), value) : value;
-    member.key = value === '' || key.length > keyLengthMax ? undefined : key;
-    member.isListed = true;
+    const key = label !== undefined && this.#qualifiesKeys ? toClusterName(findTenant(device), value) : value;
+    row.key = value === '' || key.length > keyLengthMax ? undefined : key;
+    row.isListed = true;
   }
 
   /**
@@ -117,11 +117,11 @@ export class TotalTable {
    * the removal.
    */
   remove(device: string, timeMs: number): void {
-    const member = this.#open(device);
-    for (let at = 1; at < member.numbers.length; at += 2) member.numbers[at] = Number.NaN;
-    member.removedMs = timeMs;
-    member.orders.fill(undefined);
-    member.isListed = true;
+    const row = this.#getOrCreate(device);
+    for (let at = 1; at < row.numbers.length; at += 2) row.numbers[at] = Number.NaN;
+    row.removedMs = timeMs;
+    row.orders.fill(undefined);
+    row.isListed = true;
   }
 
   /**
@@ -130,13 +130,13 @@ export class TotalTable {
    */
   *prune(isListed: (device: string) => boolean, beforeMs: number): Sliced<void> {
     const isFull = countSteps(stepsPerSlice);
-    for (const [device, member] of this.#members) {
-      const isOld = member.numbers.every((timeMs, at) => at % 2 === 1 || timeMs < beforeMs);
-      if (member.isListed ? !isListed(device) : isOld) {
-        this.#members.delete(device);
-        this.#onBytes(-this.#weigh(device));
+    for (const [device, row] of this.#rows) {
+      const isOld = row.numbers.every((timeMs, at) => at % 2 === 1 || timeMs < beforeMs);
+      if (row.isListed ? !isListed(device) : isOld) {
+        this.#rows.delete(device);
+        this.#onBytes(-this.#estimateBytes(device));
       }
-      if (isFull(member.numbers.length)) yield;
+      if (isFull(row.numbers.length)) yield;
     }
   }
 
@@ -153,7 +153,7 @@ export class TotalTable {
       cells.set(key, own);
       return own;
     };
-    for (const { key, numbers, removedMs } of this.#members.values()) {
+    for (const { key, numbers, removedMs } of this.#rows.values()) {
       const isGone = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
       if (key !== undefined && !isGone) {
         const { fresh, all } = cells.get(key) ?? open(key);
@@ -182,23 +182,23 @@ export class TotalTable {
   /**
    * True if a report sets this path. A report that has the root property but not the nested field clears that field.
    */
-  #isNamed(properties: object, value: unknown, index: number): boolean {
+  #setsPath(properties: object, value: unknown, index: number): boolean {
     return value !== null || Object.hasOwn(properties, this.#roots[index] ?? '');
   }
 
-  #open(device: string): Member {
-    const known = this.#members.get(device);
+  #getOrCreate(device: string): DeviceRow {
+    const known = this.#rows.get(device);
     if (known !== undefined) return known;
-    this.#onBytes(this.#weigh(device));
+    this.#onBytes(this.#estimateBytes(device));
     const key = this.#input.label === undefined ? singleKey : undefined;
     const [numbers, orders] = [this.#roots.flatMap(() => [0, Number.NaN]), this.#roots.map(() => undefined)];
-    const member = { key, isListed: false, removedMs: -Infinity, numbers, orders };
-    this.#members.set(device, member);
-    return member;
+    const row = { key, isListed: false, removedMs: -Infinity, numbers, orders };
+    this.#rows.set(device, row);
+    return row;
   }
 
   /** Estimated heap size of a device's row, in bytes. */
-  #weigh(device: string): number {
+  #estimateBytes(device: string): number {
     return 350 + 2 * device.length + 80 * this.#roots.length;
   }
 }
@@ -233,8 +233,8 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
  * `withExpired`, because a count of the fresh values is always exact.
  */
 function toTotal(results: TotalPlan['results'], properties: Total['properties'], all: readonly number[]): Total {
-  const doubtful = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
-  const others = Object.entries(toProperties(doubtful, all, false)).filter(([name, one]) => one !== properties[name]);
+  const uncertain = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
+  const others = Object.entries(toProperties(uncertain, all, false)).filter(([name, one]) => one !== properties[name]);
   return others.length === 0 ? { properties } : { properties, withExpired: Object.fromEntries(others) };
 }
 

@@ -11,19 +11,19 @@ import type { HostNode } from '../../../host/host-node.js';
 import { callWire, follow, nodesOf } from '../../../host/operations/ask-nodes.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { DeviceInfo } from '../../devices/api.js';
-import { readWholeInfo } from '../../devices/api/device-facts.js';
+import { readCompleteInfo } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../../history/api.js';
-import { historyService, historyWires, nestReadings, questionMs } from '../../history/api/past-events.js';
-import { findDeviceSegments, findProducts, findSeenDevice, type SeenDevice } from '../facts/device-topics.js';
+import { historyService, historyWires, nestReadings, queryTimeoutMs } from '../../history/api/past-events.js';
+import { findDeviceSegments, findProducts, findVisibleDevice, type VisibleDevice } from '../facts/device-topics.js';
 import { reportEnd } from '../facts/fact-names.js';
 import { type KnownDevice, toKnown } from '../facts/known-device.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { PastRequest } from './past-answers.js';
 
 /** A device of the history, with its current entry in the directory. */
-export interface PastDevice extends SeenDevice {
+export interface PastDevice extends VisibleDevice {
   /** Cluster-wide name of the device, which includes its tenant. */
   readonly name: string;
   readonly reportTopic: string;
@@ -62,7 +62,7 @@ interface Run {
 }
 
 /** Maximum number of concurrent reads of the device directory. */
-const devicesAtOnce = 64;
+const concurrentReadsMax = 64;
 
 /** Returns the kinds of stored events whose topics can match a pattern. */
 export function findKinds(pattern: TopicPattern): readonly Kind[] {
@@ -126,7 +126,7 @@ export class PastEvents {
         spanMs = Math.ceil(spanMs / 4);
         continue;
       }
-      await this.#meet(runs);
+      await this.#loadDevices(runs);
       yield { events: this.#merge(runs), endMs };
       if (bytes < this.#selection.bytesMax / 4 && endMs - startMs === spanMs) spanMs *= 2;
       startMs = endMs;
@@ -161,30 +161,30 @@ export class PastEvents {
     const options = toHistoryOptions(this.#node, cancel);
     const kinds = (['event', 'connection'] as const).filter((kind) => this.#kinds.has(kind));
     for (const filter of this.#filters) {
-      const question = { ...filter, from, to, ...withoutUndefined({ scope, tenant }) };
+      const query = { ...filter, from, to, ...withoutUndefined({ scope, tenant }) };
       const readPage = (after?: string) =>
         callWire(
           rpc,
           historyWires.entries,
-          { ...question, kinds, limit: 5000, ...withoutUndefined({ after }) },
-          { ...options, timeoutMs: questionMs },
+          { ...query, kinds, limit: 5000, ...withoutUndefined({ after }) },
+          { ...options, timeoutMs: queryTimeoutMs },
         );
       if (kinds.length > 0) yield* eachPage(readPage);
-      if (this.#kinds.has('report')) yield* follow(rpc, historyWires.read, question, options);
+      if (this.#kinds.has('report')) yield* follow(rpc, historyWires.read, query, options);
     }
   }
 
   /** Caches the devices of these runs that have not been seen yet. */
-  async #meet(runs: readonly Run[]): Promise<void> {
+  async #loadDevices(runs: readonly Run[]): Promise<void> {
     const { tenant, needsFacts, cancel } = this.#selection;
     const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
-    const meetOne = async (name: string): Promise<void> => {
+    const loadDevice = async (name: string): Promise<void> => {
       // The id of a device behind an edge begins with the prefix of that edge.
       const mustRead = needsFacts || nameToRef(name).id.includes('/');
       const info: DeviceInfo = mustRead
-        ? await readWholeInfo(this.#node, name)
+        ? await readCompleteInfo(this.#node, name)
         : { device: name, state: 'unknown', registered: false };
-      const seen = findSeenDevice(this.#node, tenant, info);
+      const seen = findVisibleDevice(this.#node, tenant, info);
       const device = seen && {
         ...seen,
         name,
@@ -195,9 +195,9 @@ export class PastEvents {
       this.#devices.set(name, device);
       this.bytes += toLiveBytes(device, Infinity, true);
     };
-    for (let at = 0; at < names.length; at += devicesAtOnce) {
+    for (let at = 0; at < names.length; at += concurrentReadsMax) {
       if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the devices');
-      await Promise.all(names.slice(at, at + devicesAtOnce).map(meetOne));
+      await Promise.all(names.slice(at, at + concurrentReadsMax).map(loadDevice));
     }
   }
 

@@ -77,7 +77,7 @@ export const pastOperations = [
 /**
  * Checks the caller's permission for devices, and overrides any scope or tenant in the input with the caller's scope.
  */
-function inScope(input: PastRequest, caller: PermissionHolder, right: 'view' | 'manage'): PastRequest {
-  caller.require(right, 'devices');
+function inScope(input: PastRequest, caller: PermissionHolder, permission: 'view' | 'manage'): PastRequest {
+  caller.require(permission, 'devices');
   return { ...input, scope: caller.deviceScope, tenant: undefined };
 }

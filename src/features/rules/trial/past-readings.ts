@@ -5,7 +5,7 @@ import { stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { callWire } from '../../../host/operations/ask-nodes.js';
 import type { HistoryPoint } from '../../history/api.js';
-import { HistoryIntake, historyWires, questionMs } from '../../history/api/past-events.js';
+import { HistoryIntake, historyWires, queryTimeoutMs } from '../../history/api/past-events.js';
 import { reportEnd } from '../facts/fact-names.js';
 import type { PastRequest } from './past-answers.js';
 import { toHistoryOptions } from './past-events.js';
@@ -61,7 +61,7 @@ export class PastReadings {
       };
       const { points, faults } = await callWire(node.rpc, historyWires.write, input, {
         ...toHistoryOptions(node, cancel),
-        timeoutMs: questionMs,
+        timeoutMs: queryTimeoutMs,
       });
       this.count += points;
       if (faults[0] !== undefined) this.#refuse(faults[0].message);

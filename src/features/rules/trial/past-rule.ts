@@ -6,9 +6,9 @@ import type { Sliced } from '../../../base/time/slices.js';
 import { TimerQueue } from '../../../base/time/timer-queue.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import type { RuleMessage } from '../api.js';
-import { createJudge, type JudgeEvent } from '../event-judge.js';
+import { createEventEvaluator, type EventEvaluator } from '../event-judge.js';
 import { reportEnd } from '../facts/fact-names.js';
-import { mergeValues, reportToValues, toFacts } from '../facts/known-device.js';
+import { mergeValues, reportToValues, toAttributes } from '../facts/known-device.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
@@ -66,7 +66,7 @@ const weighEvery = 64;
  * Replays stored events through one version of a rule. It uses the same state machine as a running rule, but holds all
  * keys in memory and follows the time of the events instead of real time.
  *
- * `PastTrial` owns the clock and drives this class in time order. Before it passes an event to `take`, it calls `fire`
+ * `PastRunner` owns the clock and drives this class in time order. Before it passes an event to `take`, it calls `fire`
  * for every time from `findNextMs` up to the time of that event. Before each call it sets the clock to the time of the
  * timer or event.
  *
@@ -79,7 +79,7 @@ export class PastRule {
   readonly alarms: PastAlarms = new PastAlarms();
   readonly #deps: PastRuleDeps;
   readonly #machine: RuleMachine;
-  readonly #judge: JudgeEvent;
+  readonly #judge: EventEvaluator;
   readonly #act: RunActions;
   readonly #table: TotalTable | undefined;
   readonly #from: SubscriptionFilter | undefined;
@@ -102,7 +102,7 @@ export class PastRule {
     const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
     [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
     this.#act = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
-    this.#judge = createJudge(rule, rule.joins.length > 0 ? joins : undefined);
+    this.#judge = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
       ...createFinders(rule.name, undefined, () => removed),
       findModel: deps.findModel,
@@ -119,7 +119,7 @@ export class PastRule {
     this.#joined = toFilter(findJoined(rule));
     this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
     for (const key of joins.watchedKeys()) {
-      if (isStateKey(key)) this.#use(key, (state) => this.#machine.watch(state, fromMs));
+      if (isStateKey(key)) this.#updateKey(key, (state) => this.#machine.watch(state, fromMs));
     }
   }
 
@@ -145,8 +145,8 @@ export class PastRule {
     const key = this.#wakes.take(nowMs);
     if (key?.wakeMs === nowMs) {
       key.wakeMs = Infinity;
-      this.#begin();
-      this.#use(key.state.key, (state) => this.#machine.advance(state, nowMs));
+      this.#resetBudget();
+      this.#updateKey(key.state.key, (state) => this.#machine.advance(state, nowMs));
     }
     if (key !== undefined || total === undefined || this.#table === undefined) return;
     this.#tickMs += total.everyMs;
@@ -159,7 +159,7 @@ export class PastRule {
   /** Processes an event. All timers up to its time MUST have fired, and the clock MUST be set to that time. */
   take(past: PastEvent): void {
     const { topic, value, timeMs } = past;
-    const { captures, isJoined } = this.#topics.get(topic) ?? this.#learn(topic);
+    const { captures, isJoined } = this.#topics.get(topic) ?? this.#matchTopic(topic);
     try {
       if (isJoined) this.#deps.joins.latest?.set(topic, value);
       if (captures !== undefined && this.#table !== undefined) this.#addToTotal(this.#table, past);
@@ -169,10 +169,10 @@ export class PastRule {
     if (captures !== undefined && this.#table === undefined && timeMs >= this.#deps.fromMs) {
       this.#take(this.#toEvent(past, captures), timeMs);
     }
-    this.#keepLatest(past);
+    this.#updateLatest(past);
   }
 
-  #keepLatest({ device, topic, value, timeMs }: PastEvent): void {
+  #updateLatest({ device, topic, value, timeMs }: PastEvent): void {
     if (this.#latest !== undefined && topic.endsWith(reportEnd)) {
       const before = this.#latest.get(device.name);
       const values = mergeValues(before?.values ?? [], reportToValues(value, timeMs));
@@ -197,18 +197,18 @@ export class PastRule {
     const known = this.#latest
       ? { ...device.known, values: this.#latest.get(device.name)?.values ?? [] }
       : device.known;
-    return { ...event, facts: toFacts(known, names, event) };
+    return { ...event, facts: toAttributes(known, names, event) };
   }
 
   #take(event: RuleEvent, nowMs: number, ownKey?: string): void {
     const { monitor } = this;
-    this.#begin();
+    this.#resetBudget();
     this.#deps.onTaken?.(event);
     try {
       const verdict = ownKey ?? this.#judge(event, event);
       if (verdict === true) void this.#act(event);
       else if (typeof verdict !== 'string') monitor.ended('filtered', event);
-      else this.#use(checkKey(verdict), (state) => monitor.ended(this.#machine.take(state, event, nowMs), event));
+      else this.#updateKey(checkKey(verdict), (state) => monitor.ended(this.#machine.take(state, event, nowMs), event));
     } catch (error) {
       monitor.failed(error, event);
     }
@@ -218,13 +218,13 @@ export class PastRule {
    * Resets the step limit and the budget before each event or timer. A running rule of a tenant would wait for its
    * quota, but no real time passes in a replay.
    */
-  #begin(): void {
+  #resetBudget(): void {
     this.rule.meter?.open();
     this.rule.budget?.refill();
   }
 
   /** Applies a change to the state of a key, and then updates the key's timer and estimated size. */
-  #use(name: string, change: (state: KeyState) => void): void {
+  #updateKey(name: string, change: (state: KeyState) => void): void {
     let key = this.#keys.get(name);
     if (key === undefined) {
       key = { state: new KeyState(name), wakeMs: Infinity, bytes: 0, useCount: 0 };
@@ -251,7 +251,7 @@ export class PastRule {
     if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#act(output);
   }
 
-  #learn(topic: string): PastTopic {
+  #matchTopic(topic: string): PastTopic {
     const shared = new SharedEvent(topic, null, { headers: noHeaders, source: '', expiresAt: undefined });
     const from = this.#from?.accepts(topic) === true ? this.#from : undefined;
     const captures = from && this.rule.capturesOf(new OwnEvent(shared, null, from.patterns));

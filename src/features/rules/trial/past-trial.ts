@@ -17,16 +17,16 @@ import { PastChart } from './past-chart.js';
 import { findKinds, type PastEvent, PastEvents } from './past-events.js';
 import { PastReadings } from './past-readings.js';
 import { findJoined, PastRule, type PastRuleDeps } from './past-rule.js';
-import type { TrialClock } from './trial-clock.js';
-import { createTrialServices } from './trial-services.js';
+import type { DryRunClock } from './trial-clock.js';
+import { createDryRunServices } from './trial-services.js';
 
 /** A compiled rule with its open joins. */
 export type OpenRule = Pick<PastRuleDeps, 'rule' | 'joins' | 'findModel'>;
 
-export interface PastTrialSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
+export interface PastRunnerSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
   readonly node: HostNode;
   /** Simulated clock with which the rules were compiled. It starts at the year 1970. */
-  readonly clock: TrialClock;
+  readonly clock: DryRunClock;
   readonly edited: OpenRule;
   readonly stored: OpenRule | undefined;
   readonly fromMs: number;
@@ -51,8 +51,8 @@ const notesMax = 20;
  * loop every `sliceMs`. If it exceeds its deadline or its memory limit, it is cut short and returns the results so far
  * with a note.
  */
-export class PastTrial {
-  readonly #setup: PastTrialSetup;
+export class PastRunner {
+  readonly #setup: PastRunnerSetup;
   readonly #notes: Set<string>;
   /** Cancelled when the caller cancels or the run is cut short. */
   readonly #end = new CancelSource();
@@ -63,20 +63,20 @@ export class PastTrial {
   readonly #readings: PastReadings;
   #eventCount = 0;
 
-  constructor(setup: PastTrialSetup) {
+  constructor(setup: PastRunnerSetup) {
     const { node, clock, edited, stored, fromMs, toMs, fills, bytesMax } = setup;
     const note = (text: string): void => void (this.#notes.size < notesMax && this.#notes.add(text));
     const versions = stored === undefined ? [edited.rule] : [edited.rule, stored.rule];
     this.#setup = setup;
     this.#notes = new Set(setup.notes);
     const patterns = selectPatterns(versions, note);
-    const needsFacts = versions.some(
+    const needsAttributes = versions.some(
       ({ attributes, total }) => attributes.names.length > 0 || total?.label !== undefined,
     );
     this.#events = new PastEvents(node, {
       ...setup,
       patterns,
-      needsFacts,
+      needsFacts: needsAttributes,
       note,
       cancel: this.#end,
       bytesMax: bytesMax / 2,
@@ -93,7 +93,7 @@ export class PastTrial {
         },
       },
     });
-    const parts = { bus: this.#bus, clock, cancel: this.#end, services: createTrialServices(clock, () => undefined) };
+    const parts = { bus: this.#bus, clock, cancel: this.#end, services: createDryRunServices(clock, () => undefined) };
     const onTaken = ({ value }: { readonly value: unknown }): void => this.#chart.take(value, clock.wallMs());
     this.#rules = [
       new PastRule({ ...edited, parts, fromMs, onTaken, runsActions: !edited.rule.mayWait }),
@@ -218,8 +218,8 @@ function findLeadMs(rule: CompiledRule): number {
     : 0;
 }
 
-function parse(texts: readonly string[]): TopicPattern[] {
-  return texts.flatMap((text) => parsePattern(text));
+function parse(patterns: readonly string[]): TopicPattern[] {
+  return patterns.flatMap((text) => parsePattern(text));
 }
 
 function isStored(pattern: TopicPattern): boolean {
@@ -233,8 +233,8 @@ function isStored(pattern: TopicPattern): boolean {
 function selectPatterns(rules: readonly CompiledRule[], note: (text: string) => void): readonly TopicPattern[] {
   const [edited = [], stored = []] = rules.map((rule) => parse((rule.total ?? rule).from));
   if (!edited.some(isStored)) {
-    const kept = 'the reports, events, online and offline below /device';
-    throw new ClusterError('invalid-options', `the history has only ${kept}, and the rule takes none of them`);
+    const storedKinds = 'the reports, events, online and offline below /device';
+    throw new ClusterError('invalid-options', `the history has only ${storedKinds}, and the rule takes none of them`);
   }
   const all = [...edited, ...stored, ...parse(rules.flatMap((rule) => findJoined(rule)))];
   for (const { text } of all.filter((one) => !isStored(one))) note(`the history has no events of ${text}`);

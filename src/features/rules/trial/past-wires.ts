@@ -7,10 +7,10 @@ import { rulesService } from '../cluster/service-name.js';
 import type { PastRequest, PastResult } from './past-answers.js';
 
 /** Default deadline of a run. It is below the one minute that proxies typically wait for a response. */
-export const usualDeadlineMs = 50_000;
+export const defaultDeadlineMs = 50_000;
 
 /** Extra time that a caller waits, because a run still responds after its deadline. */
-const answerMs = 10_000;
+const responseGraceMs = 10_000;
 
 /** Runs a rule over the history, and sends nothing. */
 export const tryPastWire = {
@@ -22,16 +22,16 @@ export const tryPastWire = {
 export const fillWire = { ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()), findAble };
 
 /** Returns the call options for a run. */
-export function toTimeout({ deadlineMs = usualDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
-  return { timeoutMs: deadlineMs + answerMs };
+export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
+  return { timeoutMs: deadlineMs + responseGraceMs };
 }
 
 async function findAble(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[]> {
-  const able = findCapable(await instances(), byMethod('tryHistory'));
-  if (able.length > 0) return able;
+  const capable = findCapable(await instances(), byMethod('tryHistory'));
+  if (capable.length > 0) return capable;
   throw new ClusterError('incompatible', 'no node can run a rule over the history yet: upgrade the nodes first', {
     ran: false,
   });

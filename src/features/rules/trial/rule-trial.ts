@@ -6,22 +6,22 @@ import { findHint } from '../check/rule-hints.js';
 import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';
 import { RuleRunner } from '../rule-runner.js';
-import type { RuleActivity, TrialDevice, TrialEvent } from '../rule-view.js';
+import type { RuleActivity, DryRunDevice, DryRunEvent } from '../rule-view.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
-import type { TrialRequest, TrialResult } from '../cluster/rule-answers.js';
+import type { DryRunRequest, TrialResult } from '../cluster/rule-answers.js';
 import { watchRule } from '../cluster/watch-rule.js';
-import { TrialClock } from './trial-clock.js';
-import { createTrialFacts, createTrialFeed, type TrialFacts } from './trial-devices.js';
-import { createTrialServices, type RecordOutput, withoutEffects } from './trial-services.js';
+import { DryRunClock } from './trial-clock.js';
+import { createDryRunAttributes, createDryRunFeed, type DryRunAttributes } from './trial-devices.js';
+import { createDryRunServices, type RecordOutput, withoutEffects } from './trial-services.js';
 
 /** The input of a dry run. */
-export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
+export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {
   readonly sources: readonly RuleSource[];
   readonly language: RuleLanguage;
   readonly host: Pick<RuleHost, 'codec' | 'openTable'>;
-  readonly events: readonly TrialEvent[];
-  readonly devices?: ReadonlyMap<string, TrialDevice>;
+  readonly events: readonly DryRunEvent[];
+  readonly devices?: ReadonlyMap<string, DryRunDevice>;
   /** Start time of the run, unless an event has a time. */
   readonly nowMs: number;
   readonly cancel: Pick<CancelToken, 'cancelled'>;
@@ -33,40 +33,40 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   /**
    * Called with each warning about the rules, before they run. If undefined, a rule's first warning becomes its hint.
    */
-  readonly warn?: (doubt: string) => void;
+  readonly warn?: (warning: string) => void;
 }
 
 /**
  * The outcome of a dry run. `hasPlans` is true if timers are pending, so that more could happen in a longer run.
  * `lacking` lists the rules with `RuleStats.lacksFields`.
  */
-export type TrialEnd = Pick<TrialResult, 'faults' | 'rules'> & {
+export type DryRunOutcome = Pick<TrialResult, 'faults' | 'rules'> & {
   readonly hasPlans: boolean;
   readonly lacking: readonly string[];
 };
 
 /** Runs rules on a private bus and a simulated clock. Their actions are recorded and have no outside effect. */
-export function runTrial(setup: TrialSetup): Promise<TrialEnd> {
-  return new RuleTrial(setup).run();
+export function runDryRun(setup: DryRunSetup): Promise<DryRunOutcome> {
+  return new RuleDryRun(setup).run();
 }
 
-class RuleTrial {
-  readonly #setup: TrialSetup;
-  readonly #clock: TrialClock;
+class RuleDryRun {
+  readonly #setup: DryRunSetup;
+  readonly #clock: DryRunClock;
   readonly #bus: ReturnType<typeof createLocalBus>;
   /** Up to 1000 topics of the input events, used for hints. */
   readonly #topics = new Set<string>();
   /** Attributes of the simulated devices. Created only if a rule reads them. */
-  #facts: TrialFacts | undefined;
+  #attributes: DryRunAttributes | undefined;
   /** True while an input event is being published, so that it is not recorded as an output. */
   #isFeeding = false;
   #isEnded = false;
   readonly #record: RecordOutput = (action, target, value) =>
     this.#report({ kind: 'output', atMs: this.#clock.wallMs(), action, target, value });
 
-  constructor(setup: TrialSetup) {
+  constructor(setup: DryRunSetup) {
     this.#setup = setup;
-    this.#clock = new TrialClock(setup.events.find(({ atMs }) => atMs !== undefined)?.atMs ?? Math.floor(setup.nowMs));
+    this.#clock = new DryRunClock(setup.events.find(({ atMs }) => atMs !== undefined)?.atMs ?? Math.floor(setup.nowMs));
     this.#bus = createLocalBus({
       name: 'trial',
       clock: this.#clock,
@@ -81,7 +81,7 @@ class RuleTrial {
     this.#bus.respond('/device/*/*/command/*', ({ topic, value }) => this.#record('command', topic, value));
   }
 
-  async run(): Promise<TrialEnd> {
+  async run(): Promise<DryRunOutcome> {
     const {
       sources,
       language,
@@ -96,13 +96,13 @@ class RuleTrial {
     const compiled = await finishWithPauses(compiling, this.#setup.pause);
     if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false, lacking: [] };
     this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
-    for (const doubt of compiled.rules.flatMap((rule) => rule.findWarnings())) this.#setup.warn?.(doubt);
-    const services = createTrialServices(clock, this.#record, answers);
+    for (const warning of compiled.rules.flatMap((rule) => rule.findWarnings())) this.#setup.warn?.(warning);
+    const services = createDryRunServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
       findModel: language.findModel,
-      openFacts: () => (this.#facts ??= createTrialFacts(clock, this.#setup.devices, language.findModel)),
-      devices: createTrialFeed(clock.wallMs(), this.#setup.devices),
+      openFacts: () => (this.#attributes ??= createDryRunAttributes(clock, this.#setup.devices, language.findModel)),
+      devices: createDryRunFeed(clock.wallMs(), this.#setup.devices),
       openTable: (...table) => this.#setup.host.openTable(...table),
       openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),
     };
@@ -133,7 +133,7 @@ class RuleTrial {
     await this.#clock.runTo(this.#clock.wallMs() + waitMs, isOver);
   }
 
-  #feed({ topic, value, headers = {}, request = false }: TrialEvent): void {
+  #feed({ topic, value, headers = {}, request = false }: DryRunEvent): void {
     if (topic === undefined) return;
     const event = { kind: 'event', atMs: this.#clock.wallMs(), rule: '', topic, value } as const;
     if (request) {
@@ -143,7 +143,7 @@ class RuleTrial {
       return;
     }
     if (this.#topics.size < 1000) this.#topics.add(topic);
-    this.#facts?.onEvent(topic, value);
+    this.#attributes?.onEvent(topic, value);
     this.#isFeeding = true;
     const { local, groups } = this.#bus.publish(topic, value, { headers });
     if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });

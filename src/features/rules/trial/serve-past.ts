@@ -27,9 +27,9 @@ import { LatestValues } from '../state/latest-values.js';
 import { RuleJoins } from '../state/rule-joins.js';
 import type { PastRequest, PastResult } from './past-answers.js';
 import { pastInputs } from './past-operations.js';
-import { fillWire, toTimeout, tryPastWire, usualDeadlineMs } from './past-wires.js';
-import { type OpenRule, PastTrial } from './past-trial.js';
-import { TrialClock } from './trial-clock.js';
+import { fillWire, toTimeout, tryPastWire, defaultDeadlineMs } from './past-wires.js';
+import { type OpenRule, PastRunner } from './past-trial.js';
+import { DryRunClock } from './trial-clock.js';
 import { withoutEffects } from './trial-services.js';
 import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
 import { listTimedProducts } from '../check/product-fit.js';
@@ -84,7 +84,7 @@ export async function servePast(service: PastService, given: PastRequest): Promi
 class PastCall {
   readonly #service: PastService;
   readonly #request: PastRequest;
-  readonly #clock = new TrialClock(0);
+  readonly #clock = new DryRunClock(0);
   readonly #notes: string[] = [];
   readonly #joins: RuleJoins[] = [];
   readonly #bytesMax: number;
@@ -102,8 +102,8 @@ class PastCall {
     const { node, fills, readInfo } = this.#service;
     const { from, to, zone = 'UTC', here } = this.#request;
     const nowMs = Math.floor(majorityMs(node.parts.clock));
-    const asked = readRange({ from, to, zone }, nowMs);
-    const range = { fromMs: asked.fromMs, toMs: Math.min(asked.toMs, nowMs + 1) };
+    const requested = readRange({ from, to, zone }, nowMs);
+    const range = { fromMs: requested.fromMs, toMs: Math.min(requested.toMs, nowMs + 1) };
     if (range.fromMs >= range.toMs) {
       throw new ClusterError('invalid-options', 'from: give a time before now and before to');
     }
@@ -115,24 +115,24 @@ class PastCall {
       throw error;
     });
     // Only a node that runs the rule has its tables, so forward the request to such a node.
-    const able = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
-    if (here !== true && able[0] !== undefined && !able.includes(node.name)) {
-      const options = { node: able[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
+    const candidates = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
+    if (here !== true && candidates[0] !== undefined && !candidates.includes(node.name)) {
+      const options = { node: candidates[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
       return callWire(node.rpc, fills ? fillWire : tryPastWire, { ...this.#request, here: true }, options);
     }
     try {
-      return { faults: [], run: await (await this.#createTrial(rule, fills ? undefined : info, range)).run() };
+      return { faults: [], run: await (await this.#createRunner(rule, fills ? undefined : info, range)).run() };
     } finally {
       for (const joins of this.#joins) joins.close();
     }
   }
 
-  async #createTrial(
+  async #createRunner(
     rule: CompiledRule,
     info: RuleInfo | undefined,
     range: { fromMs: number; toMs: number },
-  ): Promise<PastTrial> {
-    const { scope, devices, deadlineMs = usualDeadlineMs } = this.#request;
+  ): Promise<PastRunner> {
+    const { scope, devices, deadlineMs = defaultDeadlineMs } = this.#request;
     const stored = info && (await this.#compile(info.text, false));
     if (stored?.kind === 'faulty') this.#notes.push('the stored rule cannot run here, so nothing is compared');
     const [storedRule] = stored?.kind === 'rules' ? stored.rules : [];
@@ -142,7 +142,7 @@ class PastCall {
       this.#notes.push('the totals have only the chosen devices, or those of your account');
     }
     await this.#noteArrivalTime(rule);
-    return new PastTrial({
+    return new PastRunner({
       ...this.#service,
       ...range,
       scope,
@@ -165,8 +165,8 @@ class PastCall {
   }
 
   #choose(rules: readonly CompiledRule[]): CompiledRule {
-    const { rule: wanted } = this.#request;
-    const [rule, second] = rules.filter(({ name }) => wanted === undefined || toOwnName(name) === wanted);
+    const { rule: requestedName } = this.#request;
+    const [rule, second] = rules.filter(({ name }) => requestedName === undefined || toOwnName(name) === requestedName);
     if (rule === undefined || second !== undefined) {
       const names = rules.map(({ name }) => toOwnName(name)).join(', ');
       throw new ClusterError('invalid-options', `rule: name one of the rules of the text, which has ${names}`);
@@ -197,29 +197,29 @@ class PastCall {
     return withSources(given, async (sources) => {
       if (isEdited) this.#tenant ??= findNamedTenant(sources[0]?.text ?? '', this.#request.rule);
       const tenant = this.#tenant;
-      const doubts: string[] = [];
+      const warnings: string[] = [];
       const { findModel, steps = {}, expressionStepsMax = warnedSteps } = served.language;
       const language: RuleLanguage = {
         ...served.language,
         tenant,
         expressionStepsMax,
         steps: Object.fromEntries(
-          Object.entries(withoutEffects(steps, () => undefined)).map(([name, step]) => [name, toPassing(step)]),
+          Object.entries(withoutEffects(steps, () => undefined)).map(([name, step]) => [name, toPassThrough(step)]),
         ),
         findModel: isEdited ? (product) => findModel?.(toClusterName(tenant, product)) : undefined,
       };
       const limits =
         tenant === undefined
           ? {}
-          : { reach: { allowsServer: () => true }, warn: (doubt: string) => void doubts.push(doubt) };
+          : { reach: { allowsServer: () => true }, warn: (warning: string) => void warnings.push(warning) };
       const compiling = compileRulesInSlices(
         sources.map((one) => ({ ...one, ...(isEdited && limits) })),
         this.#clock,
         language,
       );
       const result = await finishWithPauses(compiling, createYield(node.parts.clock));
-      if (doubts.length > 0) {
-        throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
+      if (warnings.length > 0) {
+        throw new ClusterError('invalid-options', `a tenant cannot use this: ${warnings.join('; ')}`);
       }
       return result;
     });
@@ -243,19 +243,19 @@ class PastCall {
   }
 }
 
-const passing: RuleNode = { kind: 'filter', handle: (message, output) => output(message) };
+const passThrough: RuleNode = { kind: 'filter', handle: (message, output) => output(message) };
 
 /**
  * Replaces a filter step with one that passes every message. A program's own filter may have side effects, which must
  * not run for each stored report.
  */
-function toPassing(step: RuleStep): RuleStep {
+function toPassThrough(step: RuleStep): RuleStep {
   if (step.role !== 'filter') return step;
   return {
     role: 'filter',
     ...withoutUndefined({ default: step.default }),
     read: (field) => step.read(field),
-    compile: () => passing,
+    compile: () => passThrough,
   };
 }
 

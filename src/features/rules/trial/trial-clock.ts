@@ -12,7 +12,7 @@ import {
  * Simulated clock of a dry run, which jumps from timer to timer. A rule has one timer for all its keys, so a sorted
  * list is enough.
  */
-export class TrialClock implements Clock {
+export class DryRunClock implements Clock {
   readonly #timers: { readonly at: number; readonly fire: () => void }[] = [];
   readonly #startMs: number;
   #now = 0;

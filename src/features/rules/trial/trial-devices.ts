@@ -7,17 +7,17 @@ import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import type { FindModel } from '../check/model-check.js';
-import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
-import { factTypes, findTopicDevice, reportEnd } from '../facts/fact-names.js';
+import { DeviceCache, type AttributesLease } from '../facts/device-cache.js';
+import { attributeTypes, findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs, mergeValues, reportToValues } from '../facts/known-device.js';
-import type { TrialDevice } from '../rule-view.js';
+import type { DryRunDevice } from '../rule-view.js';
 import type { DeviceFeed } from '../state/rule-host.js';
 
 const devicesMax = 1000;
 const cacheBytesMax = 16 * 2 ** 20;
 
 /** Validates the simulated devices from a request or from flags. Throws `invalid-options` or `invalid-value`. */
-export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, TrialDevice> {
+export function readDryRunDevices(given: unknown = {}): ReadonlyMap<string, DryRunDevice> {
   const example = '{"boiler/b1": {"settings": {"limit": 90}}}';
   if (!hasFields(given) || Object.keys(given).length > devicesMax) {
     throw new ClusterError('invalid-options', `devices: give at most ${devicesMax} by name, as in ${example}`);
@@ -26,17 +26,17 @@ export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, Trial
 }
 
 /** The device attributes that the rules of a dry run read. */
-export interface TrialFacts extends FactsLease {
+export interface DryRunAttributes extends AttributesLease {
   /** Records the values of a report, even if no rule has requested its device yet. */
   onEvent(topic: string, value: unknown): void;
 }
 
 /** Creates a source of attributes that knows only the given devices. A dry run never reads the real directory. */
-export function createTrialFacts(
+export function createDryRunAttributes(
   clock: Clock,
-  devices: ReadonlyMap<string, TrialDevice> = new Map(),
+  devices: ReadonlyMap<string, DryRunDevice> = new Map(),
   findModel?: FindModel,
-): TrialFacts {
+): DryRunAttributes {
   const reported = new Map<string, readonly LastValue[]>();
   const valuesOf = (name: string): readonly LastValue[] =>
     reported.get(name) ?? reportToValues({ properties: devices.get(name)?.latest }, 0);
@@ -51,7 +51,7 @@ export function createTrialFacts(
     },
     readValues: async (name) => valuesOf(name),
   });
-  const onEvent: TrialFacts['onEvent'] = (topic, value) => {
+  const onEvent: DryRunAttributes['onEvent'] = (topic, value) => {
     const name = topic.endsWith(reportEnd) ? findTopicDevice('', topic) : undefined;
     if (name === undefined) return;
     reported.set(name, mergeValues(valuesOf(name), reportToValues(value, findReportMs(value, clock.wallMs()))));
@@ -60,7 +60,7 @@ export function createTrialFacts(
 }
 
 /** Creates a feed of the given devices for totals. Their latest values have the time `startMs`. */
-export function createTrialFeed(startMs: number, devices: ReadonlyMap<string, TrialDevice> = new Map()): DeviceFeed {
+export function createDryRunFeed(startMs: number, devices: ReadonlyMap<string, DryRunDevice> = new Map()): DeviceFeed {
   return {
     follow: () => ({ ready: Promise.resolve(), stop: () => undefined }),
     async *list(patterns) {
@@ -75,8 +75,8 @@ export function createTrialFeed(startMs: number, devices: ReadonlyMap<string, Tr
   };
 }
 
-function readDevice(name: string, given: unknown): TrialDevice {
-  const known = Object.keys(factTypes);
+function readDevice(name: string, given: unknown): DryRunDevice {
+  const known = Object.keys(attributeTypes);
   const refuse = (what: string): ClusterError => new ClusterError('invalid-options', `device ${name}: give ${what}`);
   if (!hasFields(given) || Object.keys(given).some((part) => !known.includes(part))) {
     throw refuse(`an object with some of ${known.join(', ')}, as in {"settings": {"limit": 90}}`);

@@ -1,7 +1,7 @@
 import { base64ToBytes } from '../../../base/base64.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { normalizeTopic } from '../../../base/topic.js';
-import type { TrialEvent } from '../rule-view.js';
+import type { DryRunEvent } from '../rule-view.js';
 
 /** The end of the year 9999. */
 const timeMsMax = 253_402_300_799_000;
@@ -10,7 +10,7 @@ const timeMsMax = 253_402_300_799_000;
  * Validates an event from a file or a request. The value `{ base64 }` stands for bytes. Throws `invalid-options` or
  * `invalid-topic`.
  */
-export function readTrialEvent(given: unknown): TrialEvent {
+export function readDryRunEvent(given: unknown): DryRunEvent {
   const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
     name === 'value' ? readField(given, name) : (readField(given, name) ?? undefined),
   );
@@ -22,12 +22,12 @@ export function readTrialEvent(given: unknown): TrialEvent {
   if (typeof topic !== 'string') {
     throw new ClusterError('invalid-options', 'an event needs a topic, as in {"topic": "/a", "value": 1}');
   }
-  const texts = Object.entries(headers ?? {}).map(([name, text]) => [name, String(text)] as const);
+  const headerEntries = Object.entries(headers ?? {}).map(([name, text]) => [name, String(text)] as const);
   return {
     ...time,
     topic: normalizeTopic(topic),
     value: reviveBytes(value),
-    headers: Object.fromEntries(texts),
+    headers: Object.fromEntries(headerEntries),
     request: request === true,
   };
 }

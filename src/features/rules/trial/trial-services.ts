@@ -13,17 +13,17 @@ export type RecordOutput = (action: string, target: string, value: unknown) => v
  * Rule services that record effects instead of performing them. They read no secrets, and their shared maps start
  * empty.
  */
-export interface TrialServices extends RuleServices {
+export interface DryRunServices extends RuleServices {
   watchSteps(watcher: (report: StepReport) => void): Unlisten;
   readMap(name: string, key: string): unknown;
 }
 
 /** Creates the services of one dry run. `answers` holds the simulated results of steps. */
-export function createTrialServices(
+export function createDryRunServices(
   clock: Clock,
   record: RecordOutput,
   answers: Readonly<Record<string, unknown>> = {},
-): TrialServices {
+): DryRunServices {
   const watchers = new Listeners<StepReport>();
   const entries = new Map<string, { readonly value: unknown; readonly until: number }>();
   const readMap = (name: string, key: string): unknown => {

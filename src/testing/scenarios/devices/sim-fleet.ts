@@ -4,14 +4,14 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { DeviceGateway } from '../../../features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../features/devices/gateway/json-protocol.js';
-import { answersOf } from '../../../features/devices/gateway/node-answers.js';
+import { requestHandlersOf } from '../../../features/devices/gateway/node-answers.js';
 import { SessionTable } from '../../../features/devices/session/session-table.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import { productsOf } from '../../../features/devices/api/node-products.js';
 import { loadDevices } from '../../../features/devices/api/directory.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   DeviceProtocol,
@@ -76,7 +76,7 @@ export class SimFleet {
       random,
       logger,
       host: devices.host,
-      ...answersOf(node, devices),
+      ...requestHandlersOf(node, devices),
       products: productsOf(node),
       component,
       protocol: this.#protocol,
@@ -108,7 +108,7 @@ export class SimDevice implements DeviceClient {
   readonly remote = '10.0.0.1:1';
   readonly user = undefined;
   readonly node: ClusterNode;
-  end: ClientEnd | undefined;
+  end: DisconnectReason | undefined;
   readonly #fleet: SimFleet;
   #handlers: DeviceClientHandlers | undefined;
   #isSubscribed = false;
@@ -161,7 +161,7 @@ export class SimDevice implements DeviceClient {
     });
   }
 
-  close(end: ClientEnd): void {
+  close(end: DisconnectReason): void {
     if (this.end !== undefined) return;
     this.end = end;
     this.#handlers?.onClosed(end);

@@ -10,7 +10,7 @@ import { type RunningPartitions, runPartitions } from '../../../features/history
 import type { StoreSizes } from '../../../features/history/embedded/store-sizes.js';
 import { HistoryIntake } from '../../../features/history/intake/history-intake.js';
 import { historyTopics } from '../../../features/history/intake/history-topics.js';
-import { usualInboxBytes } from '../../../features/history/options.js';
+import { defaultInboxBytes } from '../../../features/history/options.js';
 
 /** Store sizes so small that a few hundred reports cause flushes, merges and moves. */
 export const smallSizes: StoreSizes = {
@@ -54,7 +54,7 @@ function toSettings(settings: Partial<EmbeddedSettings>): EmbeddedSettings {
     topics: historyTopics({}),
     keepMs: 30 * dayMs,
     keepSummariesMs: 730 * dayMs,
-    inboxBytesMax: usualInboxBytes,
+    inboxBytesMax: defaultInboxBytes,
     take: intake.take.bind(intake),
     sizes: smallSizes,
     ...settings,

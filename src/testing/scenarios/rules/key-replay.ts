@@ -1,6 +1,6 @@
 import { readField } from '../../../base/errors.js';
 import { KeyState } from '../../../features/rules/machine/key-state.js';
-import { mergeAlarms, needsPast } from '../../../features/rules/machine/merge-state.js';
+import { mergeAlarms, needsHistory } from '../../../features/rules/machine/merge-state.js';
 import { RuleMachine } from '../../../features/rules/machine/rule-machine.js';
 import type { RulePlan } from '../../../features/rules/machine/rule-plan.js';
 import {
@@ -216,7 +216,7 @@ export class KeyReplay {
    */
   #isOnlyWhole({ state }: Half, other: Half): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
-    return isStored && other.isPartial === true && needsPast(this.#machine.plan);
+    return isStored && other.isPartial === true && needsHistory(this.#machine.plan);
   }
 
   #isMergeDue({ apart }: Replay, atMs: number): boolean {

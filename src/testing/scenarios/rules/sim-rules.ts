@@ -1,7 +1,7 @@
 import { assert, must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { compileRules } from '../../../features/rules/rule-compiler.js';
-import { faultsToError } from '../../../features/rules/rule-fault.js';
+import { combineRuleFileErrors } from '../../../features/rules/rule-fault.js';
 import type { CompiledRule } from '../../../features/rules/rule-reader.js';
 import type { RuleRunner } from '../../../features/rules/rule-runner.js';
 import type { RuleHost } from '../../../features/rules/state/rule-host.js';
@@ -14,7 +14,7 @@ import { SimCluster } from '../../sim-cluster.js';
 /** Compiles rules from YAML. Throws if they are invalid. */
 export function textToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {
   const compiled = compileRules([{ file: 'rules.yaml', text }], clock, { steps });
-  if (compiled.kind === 'faulty') throw faultsToError(compiled.faults);
+  if (compiled.kind === 'faulty') throw combineRuleFileErrors(compiled.faults);
   return compiled.rules;
 }
 

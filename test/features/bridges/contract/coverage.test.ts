@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bridgeEnds } from '../../../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../../../src/features/bridges/bridge-ends.js';
 
 describe('the contract suite of bridges', () => {
   it('runs on every built-in connector', () => {
@@ -12,7 +12,7 @@ describe('the contract suite of bridges', () => {
       .flatMap((path) => readFileSync(path, 'utf8').match(/(?<=checkContract\(\s*')[\w-]+/g) ?? []);
     const joined = new Set(named);
     assert.deepEqual(
-      Object.keys(bridgeEnds).filter((type) => !joined.has(type)),
+      Object.keys(builtInConnectors).filter((type) => !joined.has(type)),
       [],
     );
   });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { noProgress } from '../../../../src/features/bridges/machine/progress.js';
+import { initialProgress } from '../../../../src/features/bridges/machine/progress.js';
 import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
 import { drawUnit, SeededRandom } from '../../../../src/base/random.js';
 
@@ -15,7 +15,7 @@ class Bench {
       backoffMs: 100,
       backoffMaxMs: 1000,
     },
-    noProgress,
+    initialProgress,
   );
   readonly stored: WindowItem[] = [];
   readonly dead: number[] = [];

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../../src/base/random.js';
 import {
   bytesToProgress,
   fitProgress,
-  noProgress,
+  initialProgress,
   progressToBytes,
 } from '../../../../src/features/bridges/machine/progress.js';
 import { SendWindow, type WindowItem } from '../../../../src/features/bridges/machine/send-window.js';
@@ -24,7 +24,7 @@ const end = 101;
 function runSeed(seed: number, kind: 'retry' | 'wait' = 'retry', stepMs = 1): void {
   const random = new SeededRandom(seed);
   const newest = new Map<string, number>();
-  let window = new SendWindow<WindowItem>(rules, noProgress);
+  let window = new SendWindow<WindowItem>(rules, initialProgress);
   let batch: readonly WindowItem[] | undefined;
   let delivered = 0;
   const answer = (nowMs: number, items: readonly WindowItem[]): void => {
@@ -43,7 +43,7 @@ function runSeed(seed: number, kind: 'retry' | 'wait' = 'retry', stepMs = 1): vo
     const step = random.below(40);
     const sequence = window.wanted;
     if (step === 0) {
-      window = new SendWindow(rules, bytesToProgress(progressToBytes({ ...noProgress, ...window.progress() })));
+      window = new SendWindow(rules, bytesToProgress(progressToBytes({ ...initialProgress, ...window.progress() })));
     } else if (step === 1) window.recall();
     else if (step === 2) window.skip(Math.min(end, sequence + 2), 'queue-limit');
     else if (step < 20 && sequence < end) {
@@ -60,7 +60,7 @@ describe('the send window of a bridge', function () {
   this.timeout(60_000);
 
   it('reports no error for a key that is expected to wait, until its messages fill the window', () => {
-    const window = new SendWindow<WindowItem>({ ...rules, isWaitingNormal: true }, noProgress);
+    const window = new SendWindow<WindowItem>({ ...rules, isWaitingNormal: true }, initialProgress);
     const add = (key: string, bytes: number): void =>
       window.add(0, { sequence: window.wanted, key, bytes, attempts: 0, stage: 'new' }, true);
     for (const key of ['removed', 'other']) add(key, 1);
@@ -80,7 +80,7 @@ describe('the send window of a bridge', function () {
   });
 
   it('holds back a key that waits for its server, and counts no attempt while others are delivered', () => {
-    const window = new SendWindow<WindowItem>(rules, noProgress);
+    const window = new SendWindow<WindowItem>(rules, initialProgress);
     const add = (key: string): void =>
       window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
     add('away');
@@ -95,7 +95,7 @@ describe('the send window of a bridge', function () {
   });
 
   it('probes each unavailable part of a server with one key at a time, and releases its keys on success', () => {
-    const window = new SendWindow<WindowItem>({ ...rules, batchMessages: 10 }, noProgress);
+    const window = new SendWindow<WindowItem>({ ...rules, batchMessages: 10 }, initialProgress);
     for (const key of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
       window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
     }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
 import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
 import { BrokerFixture } from '../broker-fixture.js';
 
-function rightsOf(text: string, user?: string, clientId = 'c1'): ReturnType<typeof aclFileToRights> {
+function rightsOf(text: string, user?: string, clientId = 'c1'): ReturnType<typeof aclFileToPermissions> {
   const file = readAclFile(text);
-  return aclFileToRights(() => file, { user, clientId });
+  return aclFileToPermissions(() => file, { user, clientId });
 }
 
 describe('an ACL file', () => {

@@ -2,9 +2,13 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { IConnectPacket } from 'mqtt-packet';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { allRights } from '../../../../src/features/broker/access.js';
-import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
-import { AskedRights, type Authorizer, type Ruling } from '../../../../src/features/broker/access/asked-rights.js';
+import { allPermissions } from '../../../../src/features/broker/access.js';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
+import {
+  AuthorizerPermissions,
+  type Authorizer,
+  type AuthorizerDecision,
+} from '../../../../src/features/broker/access/asked-rights.js';
 import { BrokerFixture, leave, message } from '../broker-fixture.js';
 import type { RawClient } from '../gateway/mqtt-fixture.js';
 
@@ -13,7 +17,7 @@ const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
 /** The first level of a topic is the answer, unless `service.ruling` is set. */
 async function start(acl = '') {
-  const service = { asked: [] as string[], ruling: undefined as Ruling | 'down' | undefined };
+  const service = { asked: [] as string[], ruling: undefined as AuthorizerDecision | 'down' | undefined };
   const authorizer: Authorizer = {
     cacheMs: 60_000,
     cacheMax: 2,
@@ -26,7 +30,7 @@ async function start(acl = '') {
   };
   const file = readAclFile(acl);
   const fixture = new BrokerFixture({
-    gate: { authorizer, defaultPermissions: (names) => aclFileToRights(() => file, names) },
+    gate: { authorizer, defaultPermissions: (names) => aclFileToPermissions(() => file, names) },
   });
   await fixture.start();
   const events: string[] = [];
@@ -70,10 +74,10 @@ describe('a broker with an authorizer', () => {
     const authorize = mock.fn<Authorizer['authorize']>(async () => 'deny');
     const file = readAclFile('topic deny a');
     const fixture = new BrokerFixture({
-      authenticate: () => ({ kind: 'admitted', ...allRights }),
+      authenticate: () => ({ kind: 'admitted', ...allPermissions }),
       gate: {
         authorizer: { cacheMs: 60_000, cacheMax: 2, authorize },
-        defaultPermissions: (names) => aclFileToRights(() => file, names),
+        defaultPermissions: (names) => aclFileToPermissions(() => file, names),
       },
     });
     await fixture.start();
@@ -204,7 +208,7 @@ describe('a broker with an authorizer', () => {
   it('does not scan all subscriptions for a request without a valid filter', async () => {
     const { fixture, say } = await start();
     const client = await fixture.connect('c');
-    const prepare = mock.method(AskedRights.prototype, 'prepareFilters');
+    const prepare = mock.method(AuthorizerPermissions.prototype, 'prepareFilters');
     const answers = await say(client, toSubscribe('a/#/b')).finally(() => prepare.mock.restore());
     assert.deepEqual([answers, prepare.mock.callCount()], [['suback 143'], 0]);
   });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
+import { aclFileToPermissions, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
 import type { ClientNames } from '../../../../src/features/broker/access/topic-rules.js';
 import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
 import { anyCharacter } from '../../../any-character.js';
 
-function rightsOf(text: string, names: Partial<ClientNames> = {}): ReturnType<typeof aclFileToRights> {
+function rightsOf(text: string, names: Partial<ClientNames> = {}): ReturnType<typeof aclFileToPermissions> {
   const file = readAclFile(text);
-  return aclFileToRights(() => file, { clientId: 'c1', user: undefined, remote: '192.0.2.1:5000', ...names });
+  return aclFileToPermissions(() => file, { clientId: 'c1', user: undefined, remote: '192.0.2.1:5000', ...names });
 }
 
 describe('the acl.conf file of EMQX', () => {

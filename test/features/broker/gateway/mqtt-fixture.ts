@@ -5,7 +5,7 @@ import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-o
 import { GatewayServer } from '../../../../src/features/broker/gateway/gateway-server.js';
 import type { Connection } from '../../../../src/io/transport/connections.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   MessageOutcome,
   SubscribeOutcome,
@@ -155,7 +155,7 @@ export class RecordingOwner {
       },
       onSubscribe: (filter) => this.filter(filter),
       onUnsubscribe: (filter) => this.log.push(`${client.clientId} drops ${filter}`),
-      onClosed: (end: ClientEnd) => this.log.push(`${client.clientId} ${end}`),
+      onClosed: (end: DisconnectReason) => this.log.push(`${client.clientId} ${end}`),
     });
   }
 

@@ -8,7 +8,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';
 import { applyCommands } from '../../../../src/features/broker/machine/slot/apply-commands.js';
 import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import type { Answer, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.js';
+import type { SlotResponse, Command, CommandsRequest } from '../../../../src/features/broker/machine/slot/commands.js';
 import type { SlotHost } from '../../../../src/features/broker/machine/slot/slot-host.js';
 import { messageToBytes } from '../../../../src/features/broker/machine/slot/stored-message.js';
 import { read } from '../../../../src/config/read.js';
@@ -57,13 +57,13 @@ export function toRequest(source: string, commands: readonly Command[]): Command
 }
 
 /** Carries out what one turn takes of a request. */
-export function applyPart(slot: BrokerSlot, request: CommandsRequest): Answer[] {
+export function applyPart(slot: BrokerSlot, request: CommandsRequest): SlotResponse[] {
   return applyCommands(request, 'a', new Map([[0, slot]]), slot.journal.host);
 }
 
-export function apply(slot: BrokerSlot, source: string, commands: readonly Command[]): Answer[] {
+export function apply(slot: BrokerSlot, source: string, commands: readonly Command[]): SlotResponse[] {
   const request = toRequest(source, commands);
-  const answers: Answer[] = [];
+  const answers: SlotResponse[] = [];
   while (answers.length < commands.length) {
     answers.push(...applyPart(slot, { ...request, commands: request.commands.slice(answers.length) }));
   }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { keyMarks } from '../../../../src/features/broker/machine/slot/records.js';
+import { keyPrefixes } from '../../../../src/features/broker/machine/slot/records.js';
 import { createSlot, startMs } from './slot-fixture.js';
 
 describe('the stamps of a busy slot', () => {
@@ -9,10 +9,10 @@ describe('the stamps of a busy slot', () => {
     for (let passedMs = 0; passedMs < 1000; passedMs += 5) {
       slot.setTime(startMs + passedMs);
       const stamp = slot.journal.nextStamp();
-      const value = slot.journal.take()?.changes.get(keyMarks.stamp);
+      const value = slot.journal.take()?.changes.get(keyPrefixes.stamp);
       if (value !== undefined) stored.push(value);
       // Its clock is still at the start.
-      const next = createSlot(stored.slice(-1).map((bytes) => [keyMarks.stamp, bytes]));
+      const next = createSlot(stored.slice(-1).map((bytes) => [keyPrefixes.stamp, bytes]));
       assert.ok(next.journal.nextStamp() > stamp);
     }
     assert.equal(stored.length, 10);

@@ -9,7 +9,7 @@ import type { Command } from '../../../../src/features/broker/machine/slot/comma
 import { cover, coveringFiltersMax } from '../../../../src/features/broker/machine/slot/covering-filters.js';
 import { decode, encode } from '../../../../src/features/broker/machine/slot/layout.js';
 import { requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.js';
-import { keyMarks, mergeRecords, recordLayouts } from '../../../../src/features/broker/machine/slot/records.js';
+import { keyPrefixes, mergeRecords, recordLayouts } from '../../../../src/features/broker/machine/slot/records.js';
 import { changesToWrites } from '../../../../src/features/broker/machine/slot/slot-journal.js';
 import { filterToPrefix } from '../../../../src/features/broker/machine/slot/slot-retained.js';
 import { bytesToMessage } from '../../../../src/features/broker/machine/slot/stored-message.js';
@@ -94,10 +94,10 @@ describe('a slot of the MQTT broker', () => {
   it('reports the records and the queued messages that it cannot read', () => {
     const stored = JSON.parse(readFileSync('test/fixtures/mqtt-slot-1.json', 'utf8')) as Record<string, string>;
     const records = Object.entries(stored).map(
-      ([key, hex]) => [key, Buffer.from(key.startsWith(keyMarks.message) ? 'ff' : hex, 'hex')] as const,
+      ([key, hex]) => [key, Buffer.from(key.startsWith(keyPrefixes.message) ? 'ff' : hex, 'hex')] as const,
     );
     const told: string[] = [];
-    createSlot([...records, [`${keyMarks.client}other`, Uint8Array.of(255)]], {}, (what, clientId) => {
+    createSlot([...records, [`${keyPrefixes.client}other`, Uint8Array.of(255)]], {}, (what, clientId) => {
       told.push(`${clientId}: ${what}`);
     });
     assert.deepEqual(told, [': the record "cother" of slot 0', 'me: a queued message', 'me: a queued message']);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Usage } from '../../../../src/cluster/access/usage.js';
 import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
-import { answerToCode } from '../../../../src/features/broker/cluster/slot-outbox.js';
+import { responseToCode } from '../../../../src/features/broker/cluster/slot-outbox.js';
 import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
 import { codes } from '../../../../src/io/mqtt/machine/reason-codes.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
@@ -33,7 +33,7 @@ describe('a message for which the heap had no capacity', () => {
         command,
       ];
       const send = (to: BrokerSlot, sent: readonly Command[]): number | undefined =>
-        apply(to, 'other', sent).map(answerToCode).at(-1);
+        apply(to, 'other', sent).map(responseToCode).at(-1);
       assert.equal(send(slot, request), codes.busy);
       queues.close();
       const records = [...(slot.journal.take()?.changes ?? [])].flatMap(([key, value]) =>
@@ -64,7 +64,7 @@ describe('a retained message for which the state store had no capacity', () => {
     const will = { ...retain, message: messageOf('w', 'x', { retain: true }), job: { source: 'job', number: 1 } };
     const send = (to: BrokerSlot, ...more: readonly Command[]): number | undefined =>
       apply(to, 'other', [will, retain, ...more])
-        .map(answerToCode)
+        .map(responseToCode)
         .at(-1);
     assert.equal(send(slot), codes.busy);
     isFull = false;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { errorText, withoutCode } from '../../../../src/base/errors.js';
 import type { ProductModel } from '../../../../src/features/devices/api/product.js';
 import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
-import { StrayTexts } from '../../../../src/features/devices/commands/setting-cells.js';
+import { SettingTypoDetector } from '../../../../src/features/devices/commands/setting-cells.js';
 import { checkSettings } from '../../../../src/features/devices/models/check-settings.js';
 
 const boiler: ProductModel = {
@@ -96,14 +96,14 @@ describe('the settings in a file of devices', () => {
       ['1.23457E+15', 1],
       ['1.25', 0],
     ] as const) {
-      const strays = new StrayTexts([], ';');
+      const strays = new SettingTypoDetector([], ';');
       strays.add({ line: 2, device: 'pump/a', entry: { settings: { limit } } });
       assert.equal(strays.list().length, count, limit);
     }
   });
 
   it('cause one warning for strings among numbers, unless the product has types', () => {
-    const strays = new StrayTexts([boiler]);
+    const strays = new SettingTypoDetector([boiler]);
     for (const [at, limit] of ['90', '85', '9O'].entries()) {
       const entry = { settings: { limit, mode: at === 0 ? '1' : 'eco' } };
       for (const product of ['pump', 'boiler']) strays.add({ line: at + 2, device: `${product}/${at}`, entry });

@@ -8,7 +8,7 @@ import { matches, type ScopedQuery } from '../../../../src/features/devices/dire
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { WantedRecords } from '../../../../src/features/devices/wanted/wanted-records.js';
+import { DesiredReconciler } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { addProduct, Thing } from '../wanted/wanted-fixture.js';
@@ -167,7 +167,7 @@ describe('the search of a node for a page of devices', function search() {
     });
 
     it('returns the current desired state after a scan has failed', async () => {
-      const reviewing = mock.method(WantedRecords.prototype, 'revise', () => assert.fail('no review'));
+      const reviewing = mock.method(DesiredReconciler.prototype, 'revise', () => assert.fail('no review'));
       await cluster.settle(devices.want('floor=2', { on: 5 }));
       await cluster.until(() => reviewing.mock.callCount() >= 8);
       assert.deepEqual(await list({ wanted: 'pending' }), ['p/1', 'p/2']);

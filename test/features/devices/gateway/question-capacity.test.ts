@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { questionLimits, QuestionCapacity } from '../../../../src/features/devices/gateway/question-capacity.js';
+import { requestLimits, RequestLimiter } from '../../../../src/features/devices/gateway/question-capacity.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 /** Asks all questions at once. Each takes `workMs`. */
 async function ask(askers: readonly string[], bytes: number, workMs = 10): Promise<{ most: number; ends: unknown[] }> {
   const cluster = new SimCluster(1, []);
   const clock = cluster.simulator;
-  const capacity = new QuestionCapacity(clock);
+  const capacity = new RequestLimiter(clock);
   let [running, most] = [0, 0];
   const work = async (): Promise<string> => {
     running += 1;
@@ -29,18 +29,18 @@ const many = (length: number): string[] => Array.from({ length }, (_, index) => 
 describe('QuestionCapacity', () => {
   it('queues requests above its count and byte limits', async () => {
     const small = await ask(many(600), 1);
-    assert.deepEqual([small.most, new Set(small.ends)], [questionLimits.runningMax, new Set(['answered'])]);
-    const large = await ask(many(20), questionLimits.bytesMax / 4);
+    assert.deepEqual([small.most, new Set(small.ends)], [requestLimits.runningMax, new Set(['answered'])]);
+    const large = await ask(many(20), requestLimits.bytesMax / 4);
     assert.deepEqual([large.most, new Set(large.ends)], [4, new Set(['answered'])]);
   });
 
   it('refuses too many requests from one device, and serves the next device', async () => {
-    const { ends } = await ask([...Array.from({ length: questionLimits.perDeviceMax + 1 }, () => 'p/1'), 'p/2'], 1);
+    const { ends } = await ask([...Array.from({ length: requestLimits.perDeviceMax + 1 }, () => 'p/1'), 'p/2'], 1);
     assert.deepEqual(ends.slice(-3), ['answered', 'overloaded', 'answered']);
   });
 
   it('refuses a request that has waited too long', async () => {
-    const { ends } = await ask(many(3), questionLimits.bytesMax, 6000);
+    const { ends } = await ask(many(3), requestLimits.bytesMax, 6000);
     assert.deepEqual(ends, ['answered', 'answered', 'overloaded']);
   });
 });

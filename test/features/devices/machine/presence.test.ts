@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import {
   type Claim,
-  loseNode,
+  toNodeLostClaim,
   mergeClaims,
-  ruleOn,
+  judgeClaim,
   Versions,
 } from '../../../../src/features/devices/machine/presence.js';
 
@@ -21,19 +21,19 @@ describe('claims about a device', () => {
   it('let the newest connection win, and only its node end it', () => {
     const claims = [online('b', 12), online('b', 14, 8), offline('b', 12), offline('a', 8), offline('a', 12)];
     assert.deepEqual(
-      claims.map((claim) => ruleOn(online('a', 10), claim, () => true)),
+      claims.map((claim) => judgeClaim(online('a', 10), claim, () => true)),
       ['accepted', 'superseded', 'stale', 'stale', 'accepted'],
     );
     assert.equal(
-      ruleOn(online('a', 10), online('b', 2), () => false),
+      judgeClaim(online('a', 10), online('b', 2), () => false),
       'accepted',
     );
   });
 
   it('are merged in favour of the side of a partition that had the node', () => {
     const claim = online('a', 10);
-    assert.deepEqual(mergeClaims(loseNode(claim, 5), claim), { ...claim, version: 11 });
-    assert.deepEqual(mergeClaims(claim, loseNode(claim, 5)), { ...claim, version: 11 });
+    assert.deepEqual(mergeClaims(toNodeLostClaim(claim, 5), claim), { ...claim, version: 11 });
+    assert.deepEqual(mergeClaims(claim, toNodeLostClaim(claim, 5)), { ...claim, version: 11 });
   });
 
   it('get increasing even versions, even from a slow clock', () => {

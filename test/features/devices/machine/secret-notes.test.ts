@@ -4,11 +4,11 @@ import {
   findEnrolRefusal,
   findProof,
   type SecretChange,
-  type SecretTexts,
+  type SecretMap,
   withRemovedNotes,
 } from '../../../../src/features/devices/machine/secret-notes.js';
 
-function change(secrets: SecretTexts, ...changes: readonly SecretChange[]): SecretTexts {
+function change(secrets: SecretMap, ...changes: readonly SecretChange[]): SecretMap {
   return changes.reduce((before, one) => {
     const after = changeSecrets({ entry: { secrets: before } }, one);
     return typeof after === 'string' ? assert.fail(after) : after;
@@ -25,7 +25,7 @@ const rotate = (secret: string, nowMs: number, untilMs: number): SecretChange =>
   nowMs,
   overlap: { sinceMs: nowMs, untilMs },
 });
-const valid = (secrets: SecretTexts, nowMs: number): string[] =>
+const valid = (secrets: SecretMap, nowMs: number): string[] =>
   ['a', 'b', 'c'].filter((given) => findProof(secrets, ({ password }) => password === given, name, nowMs));
 
 describe('the notes of secrets', () => {

@@ -3,8 +3,8 @@ import { mock } from 'node:test';
 import { converge } from '../../../../bench/devices/converge.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { KnownWishes } from '../../../../src/features/devices/wanted/known-wishes.js';
-import { wantedLimits } from '../../../../src/features/devices/wanted/wanted-records.js';
+import { DesiredCache } from '../../../../src/features/devices/wanted/known-wishes.js';
+import { reconcilerLimits } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { stateOf, Thing } from './wanted-fixture.js';
 
@@ -20,15 +20,15 @@ async function startOne(): Promise<SimFleet> {
 
 describe('the cost of desired state', function costs() {
   this.timeout(120_000);
-  const usual = { ...wantedLimits };
+  const usual = { ...reconcilerLimits };
   afterEach(() => {
-    Object.assign(wantedLimits, usual);
+    Object.assign(reconcilerLimits, usual);
     mock.restoreAll();
   });
 
   it('is one write per device with the label, within the memory limits, and nothing afterwards @slow', async () => {
     // The limits are as far below this number of devices as the real ones are below a large fleet.
-    Object.assign(wantedLimits, { writesMax: 8, readyMax: 32, waitingMax: 16 });
+    Object.assign(reconcilerLimits, { writesMax: 8, readyMax: 32, waitingMax: 16 });
     const result = await converge(600, 8);
     const { inSync, writes, openMax, waitingMax, waitingAtEnd, quietCallbacks } = result;
     assert.deepEqual({ inSync, writes, waitingAtEnd }, { inSync: 600, writes: 600, waitingAtEnd: 0 });
@@ -65,7 +65,7 @@ describe('the cost of desired state', function costs() {
     // They are more than the goals that a node keeps.
     await cluster.settle(Promise.all(Array.from({ length: 300 }, (_, at) => add(`p/d${at}`))));
     await cluster.pass(3000);
-    const decoding = mock.method(KnownWishes.prototype, 'find');
+    const decoding = mock.method(DesiredCache.prototype, 'find');
     let most = 0;
     cluster.simulator.mark = () => {
       most = Math.max(most, decoding.mock.callCount());
@@ -77,7 +77,7 @@ describe('the cost of desired state', function costs() {
   });
 
   it('is few writes for devices that keep rejecting, ignoring or reverting the value @slow', async () => {
-    Object.assign(wantedLimits, { waitingMax: 3 });
+    Object.assign(reconcilerLimits, { waitingMax: 3 });
     const fleet = await startOne();
     const { cluster } = fleet;
     const things = (['refuse', 'refuse', 'forget', 'ignore', 'obey'] as const).map((manner, at) =>
@@ -93,7 +93,7 @@ describe('the cost of desired state', function costs() {
     }
     assert.equal(await stateOf(cluster, 'p/d0'), 'refused');
     for (const thing of things.slice(0, 4)) thing.manner = 'obey';
-    assert.equal(await stateOf(cluster, 'p/d0', hourMs + wantedLimits.lateMs), 'in-sync');
+    assert.equal(await stateOf(cluster, 'p/d0', hourMs + reconcilerLimits.lateMs), 'in-sync');
   });
 
   it('is one write a minute for a device that restarts at each write @slow', async () => {

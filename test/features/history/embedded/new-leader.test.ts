@@ -5,7 +5,7 @@ import type { HistoryCompleteness } from '../../../../src/features/history/api.j
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.js';
-import { HistoryAnswers } from '../../../../src/features/history/query/history-answers.js';
+import { HistoryQueries } from '../../../../src/features/history/query/history-answers.js';
 import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { LoneHistory } from './lone-history.js';
 
@@ -15,14 +15,14 @@ const moved = { code: 'unavailable', message: /has moved to another leader, .* a
 /** Asks a store through the answers that users get. `meanwhile` happens after a question has learned how complete it is. */
 class Asker {
   readonly #history: LoneHistory;
-  readonly #answers: HistoryAnswers;
+  readonly #answers: HistoryQueries;
   #gate = new Pending();
 
   constructor(history: LoneHistory, open: () => HistoryStore = () => history.store) {
     this.#history = history;
     const keeping = { keepMs: Infinity, keepSummariesMs: Infinity };
     const named: NamedStore = { name: 'test', tenant: undefined, products: undefined, ...keeping, open };
-    this.#answers = new HistoryAnswers({
+    this.#answers = new HistoryQueries({
       clock: history.node.parts.clock,
       stores: { find: () => named, list: () => [named] },
       listDirectory: async () => {

@@ -6,7 +6,7 @@ import { findName } from '../../../../src/features/devices/api/device-names.js';
 import {
   HistoryIntake,
   type IntakeOptions,
-  type Taken,
+  type EventRows,
 } from '../../../../src/features/history/intake/history-intake.js';
 import { type HistoryScope, historyTopics } from '../../../../src/features/history/intake/history-topics.js';
 import { findStorable, isStorablePath } from '../../../../src/features/history/intake/reading-limits.js';
@@ -16,7 +16,7 @@ import { anyCharacter } from '../../../any-character.js';
 
 const report = '/device/a/1/message/property/report';
 
-function take(topic: string, value: unknown, options: Partial<IntakeOptions> = {}): Taken & { dropped: number } {
+function take(topic: string, value: unknown, options: Partial<IntakeOptions> = {}): EventRows & { dropped: number } {
   let dropped = 0;
   const intake = new HistoryIntake({ tenant: undefined, onDrop: (_topic, count) => (dropped += count), ...options });
   return { ...intake.take({ topic, value, timeMs: 77 }), dropped };

@@ -11,10 +11,10 @@ import {
   mergeReadings,
 } from '../../../../src/features/history/blocks/reading-block.js';
 import type { DeviceSummaries, StoreQuery } from '../../../../src/features/history/history-store.js';
-import { AnswerBuilder } from '../../../../src/features/history/machine/answer-builder.js';
+import { QueryResultBuilder } from '../../../../src/features/history/machine/answer-builder.js';
 import type { HistoryFill } from '../../../../src/features/history/api/history-data.js';
 import { hourMs, listPeriods, type PeriodPlan } from '../../../../src/features/history/machine/periods.js';
-import { checkAnswerCost, checkScanCost } from '../../../../src/features/history/machine/query-cost.js';
+import { checkResultCost, checkScanCost } from '../../../../src/features/history/machine/query-cost.js';
 import { meterStep, startSummary } from '../../../../src/features/history/machine/summary.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
@@ -102,7 +102,7 @@ function itemOf(values: readonly (HistoryValue | null)[], property = 'x'): Devic
 }
 
 function filled(fill: HistoryFill, aggregate: HistoryAggregate, values: readonly (HistoryValue | null)[]): unknown {
-  const builder = new AnswerBuilder({ startsMs: [0, 10, 20, 50, 60], aggregates: [aggregate], fill });
+  const builder = new QueryResultBuilder({ startsMs: [0, 10, 20, 50, 60], aggregates: [aggregate], fill });
   builder.add('all', itemOf(values));
   return [...builder.finish()][0]?.values[aggregate];
 }
@@ -118,7 +118,7 @@ describe('history: query results', () => {
           const startsMs = listPeriods({ ...range, every, zone });
           const query = { ...range, devices, properties: undefined, startsMs, aggregates };
           const groupOf = (device: string): string => (isGrouped ? 'all' : device);
-          const builder = new AnswerBuilder({ startsMs, aggregates });
+          const builder = new QueryResultBuilder({ startsMs, aggregates });
           for (const device of ['p/b', 'p/c', 'p/a']) {
             for (const item of summarize(device, readings, query, takes)) builder.add(groupOf(device), item);
           }
@@ -182,11 +182,11 @@ describe('history: query results', () => {
   });
 
   it('enforce their size limits, with an error that names the remedy', () => {
-    checkAnswerCost({ periods: 1000, series: 500, aggregates: 2 });
-    assert.throws(() => checkAnswerCost({ periods: 1000, series: 501, aggregates: 2 }), /too-large.*longer `every`/);
-    assert.throws(() => checkAnswerCost({ periods: 1, series: 50_001, aggregates: 2 }), /too-large.*fewer devices/);
+    checkResultCost({ periods: 1000, series: 500, aggregates: 2 });
+    assert.throws(() => checkResultCost({ periods: 1000, series: 501, aggregates: 2 }), /too-large.*longer `every`/);
+    assert.throws(() => checkResultCost({ periods: 1, series: 50_001, aggregates: 2 }), /too-large.*fewer devices/);
     assert.throws(() => checkScanCost({ readingBytes: 2 ** 28, hourBytes: 1 }), /too-large.*257 MiB.*full hours/);
-    const builder = new AnswerBuilder({
+    const builder = new QueryResultBuilder({
       startsMs: listPeriods({ fromMs: 0, toMs: 50_000, every: 1 }),
       aggregates: allAggregates,
     });
@@ -197,7 +197,7 @@ describe('history: query results', () => {
   it('reject more string data than a message may hold, even if it comes from filling gaps', () => {
     const finish = (toMs: number): number => {
       const startsMs = listPeriods({ fromMs: 0, toMs, every: 1 });
-      const builder = new AnswerBuilder({ startsMs, aggregates: ['last'], fill: 'previous' });
+      const builder = new QueryResultBuilder({ startsMs, aggregates: ['last'], fill: 'previous' });
       builder.add('all', itemOf(['x'.repeat(10_000)], 'x'));
       return [...builder.finish()].length;
     };

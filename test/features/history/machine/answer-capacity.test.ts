@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { AnswerCapacity } from '../../../../src/features/history/machine/answer-capacity.js';
+import { QueryResultCapacity } from '../../../../src/features/history/machine/answer-capacity.js';
 
 describe('query results that are built concurrently', () => {
   it('share a memory limit, but the largest one and small ones always proceed', () => {
-    const capacity = new AnswerCapacity(80e6);
+    const capacity = new QueryResultCapacity(80e6);
     const [largest, second, third] = [{ heapBytes: 50e6 }, { heapBytes: 6e6 }, { heapBytes: 6e6 }];
     capacity.check(largest);
     capacity.check(second);
@@ -15,7 +15,7 @@ describe('query results that are built concurrently', () => {
   });
 
   it('count only one as the largest, even if the same query runs many times', () => {
-    const capacity = new AnswerCapacity(80e6);
+    const capacity = new QueryResultCapacity(80e6);
     const first = { heapBytes: 6e6 };
     capacity.check(first);
     capacity.check({ ...first });

@@ -6,8 +6,8 @@ import type { HistoryEntry, HistoryPage, HistoryPoint } from '../../../../src/fe
 import { infoToLine } from '../../../../src/features/history/commands/print-history.js';
 import { documentToDefinition, type HistoryDefinition } from '../../../../src/features/history/history-definition.js';
 import { NodeHistories } from '../../../../src/features/history/node-histories.js';
-import { HistoryAnswers } from '../../../../src/features/history/query/history-answers.js';
-import { placeToToken } from '../../../../src/features/history/query/page-token.js';
+import { HistoryQueries } from '../../../../src/features/history/query/history-answers.js';
+import { positionToToken } from '../../../../src/features/history/query/page-token.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { NaiveStore } from '../naive-store.js';
 
@@ -29,7 +29,7 @@ async function open(names: readonly string[] = ['all', 'pumps']) {
     onPresence: () => undefined,
   });
   for (const name of names) await histories.run(define(name, name === 'all' ? undefined : ['pump']));
-  const answers = new HistoryAnswers({
+  const answers = new HistoryQueries({
     clock,
     stores: histories,
     listDirectory: async (query) => ({ devices: directory.filter((info) => matches(query, info)) }),
@@ -80,7 +80,7 @@ describe('history requests', () => {
     await assert.rejects(answers.query({ ...question, state: [2] }, cancel), { code: 'invalid-options' });
   });
 
-  const sums = async (answers: HistoryAnswers, query: object): Promise<string> => {
+  const sums = async (answers: HistoryQueries, query: object): Promise<string> => {
     const { series } = await answers.query({ aggregates: ['sum'], ...query }, cancel);
     return series.map(({ group, values }) => `${group}=${values.sum?.join()}`).join(' ');
   };
@@ -115,7 +115,7 @@ describe('history requests', () => {
       state: 'unknown',
       registered: true,
     }));
-    const answers = new HistoryAnswers({ clock, stores: histories, listDirectory: async () => ({ devices }) });
+    const answers = new HistoryQueries({ clock, stores: histories, listDirectory: async () => ({ devices }) });
     assert.equal(await sums(answers, { by: 'label:site' }), 'north=1 tenant--acme.north=2');
     assert.equal(await sums(answers, { by: 'all', labels: { site: 'north' } }), 'all=1 tenant--acme.all=2');
     assert.equal(await sums(answers, { by: 'label:site', product: 'tenant--acme.boiler' }), 'north=2');
@@ -235,7 +235,7 @@ describe('history requests', () => {
 
   it('reject a page token with an impossible range', async () => {
     const { answers } = await filled();
-    const after = placeToToken({ fromMs: 0, toMs: Number.MAX_SAFE_INTEGER, timeMs: 0, mark: 'boiler/b1' });
+    const after = positionToToken({ fromMs: 0, toMs: Number.MAX_SAFE_INTEGER, timeMs: 0, mark: 'boiler/b1' });
     await assert.rejects(answers.points({ after }, cancel), /after: give the value next/);
   });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
-import type { DeviceFacts, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
+import type { DeviceSnapshot, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
 import {
   countWaves,
   createHead,
@@ -31,7 +31,7 @@ const settings: RolloutSettings = {
 class Bench {
   nowMs = 86_400_000;
   machine: RolloutMachine;
-  facts: Partial<DeviceFacts> | undefined = {};
+  facts: Partial<DeviceSnapshot> | undefined = {};
   outcome: SendOutcome = { kind: 'taken' };
 
   constructor(online: number, changes: Partial<RolloutSettings> = {}, absent = 0) {

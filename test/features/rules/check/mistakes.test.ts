@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { fieldExamples, ruleExample } from '../../../../src/features/rules/check/field-examples.js';
 import { findHint } from '../../../../src/features/rules/check/rule-hints.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { faultToText, type RuleFault } from '../../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError, type RuleFault } from '../../../../src/features/rules/rule-fault.js';
 import type { ThingModel } from '../../../../src/features/devices/api/product.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
@@ -37,7 +37,7 @@ describe('errors in rules', () => {
   for (const [rest, expected, field] of mistakes) {
     it(`are found in ${JSON.stringify(rest)}`, () => {
       const faults = faultsOf(head + rest);
-      assert.match(faults.map((fault) => faultToText(fault)).join('\n'), expected);
+      assert.match(faults.map((fault) => formatRuleFileError(fault)).join('\n'), expected);
       assert.deepEqual(
         faults.map(({ example }) => example?.split(':')[0]),
         [field],

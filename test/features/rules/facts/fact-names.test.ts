@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict';
 import { findTopicDevice } from '../../../../src/features/rules/facts/fact-names.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../../src/features/rules/rule-fault.js';
-import type { TrialDevice, TrialEvent } from '../../../../src/features/rules/rule-view.js';
+import { formatRuleFileError } from '../../../../src/features/rules/rule-fault.js';
+import type { DryRunDevice, DryRunEvent } from '../../../../src/features/rules/rule-view.js';
 import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { readTrialDevices } from '../../../../src/features/rules/trial/trial-devices.js';
+import { readDryRunDevices } from '../../../../src/features/rules/trial/trial-devices.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { outputsOf } from '../trial-fixture.js';
 
 const head = 'name: r\nfrom: /device/boiler/{device}/message/**\n';
 const clock = new Simulator({ seed: 1 });
-const report = (id: string, properties: object, more = {}): TrialEvent => ({
+const report = (id: string, properties: object, more = {}): DryRunEvent => ({
   topic: `/device/boiler/${id}/message/property/report`,
   value: { properties, ...more },
 });
-const run = (text: string, device: TrialDevice, ...events: TrialEvent[]): Promise<string[]> =>
-  outputsOf(text, events, { devices: readTrialDevices({ 'boiler/b1': device }) });
+const run = (text: string, device: DryRunDevice, ...events: DryRunEvent[]): Promise<string[]> =>
+  outputsOf(text, events, { devices: readDryRunDevices({ 'boiler/b1': device }) });
 
 function faultsOf(text: string): string {
   const result = compileRules([{ file: 'r.yaml', text }], clock);
-  return result.kind === 'faulty' ? result.faults.map((fault) => faultToText(fault)).join('\n') : '';
+  return result.kind === 'faulty' ? result.faults.map((fault) => formatRuleFileError(fault)).join('\n') : '';
 }
 
 describe('the device attributes in a rule', () => {
@@ -98,7 +98,7 @@ describe('the device attributes in a rule', () => {
       `${head}where: settings.pin == "1234"\nselect: settings\nto: /out`,
       [report('b1', {})],
       {
-        devices: readTrialDevices({ 'boiler/b1': { settings: { pin: '1234', limit: '90' } } }),
+        devices: readDryRunDevices({ 'boiler/b1': { settings: { pin: '1234', limit: '90' } } }),
         language: { findModel: () => ({ settings: { pin: { type: 'text' }, limit: { type: 'number' } } }) },
         warn: (doubt) => void doubts.push(doubt),
       },
@@ -133,7 +133,7 @@ describe('the device attributes in a rule', () => {
     ] as const;
     for (const [text, fault] of mistakes) assert.match(faultsOf(`${text}\nto: /out`), fault);
     for (const given of [[], { b1: {} }, { 'a/b': { secrets: {} } }, { 'a/b': { labels: { floor: 2 } } }]) {
-      assert.throws(() => readTrialDevices(given), { code: /^invalid-/ });
+      assert.throws(() => readDryRunDevices(given), { code: /^invalid-/ });
     }
   });
 

@@ -3,7 +3,7 @@ import { textToBytes } from '../../../../src/base/text.js';
 import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
 import { utf8Length } from '../../../../src/base/text.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { alarmsToText, alarmsToTitle, cutText } from '../../../../src/features/rules/receivers/alarm-text.js';
+import { alarmsToText, alarmsToTitle, truncateUtf8 } from '../../../../src/features/rules/receivers/alarm-text.js';
 
 const base = { id: 'i', rule: 'leak', change: 'raised', active: true, seen: false, severity: 'major' } as const;
 const alarmOf = (key: string, more: Partial<Alarm> = {}): Alarm => ({
@@ -63,7 +63,7 @@ describe('the message about alarms', () => {
 
   it('does not let a key inject a line, and does not truncate inside a character', () => {
     assert.equal(alarmsToText([alarmOf('a\nleak cleared: b')], 2048).split('\n').length, 2);
-    assert.equal(cutText('😀😀😀', 10), '😀…');
+    assert.equal(truncateUtf8('😀😀😀', 10), '😀…');
   });
 });
 

@@ -1,5 +1,5 @@
 import { type Concern, healthOf } from '../../../../src/host/concerns.js';
-import type { HttpAnswer } from '../../../../src/features/rules/api/rule-services.js';
+import type { HttpResponse } from '../../../../src/features/rules/api/rule-services.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
 import { alarmsContract } from '../../../../src/features/rules/operations.js';
@@ -29,7 +29,7 @@ export class ReceiverSite {
   readonly posted: Posted[] = [];
   /** The times of all requests. */
   readonly attempts: number[] = [];
-  answer: (body: string) => HttpAnswer['status'] = () => 200;
+  answer: (body: string) => HttpResponse['status'] = () => 200;
   /** The header `Retry-After` of each answer. */
   retryAfter: string | undefined;
   readonly #options: NodeOptions;

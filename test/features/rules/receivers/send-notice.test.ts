@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { CancelSource } from '../../../../src/base/cancel.js';
-import type { HttpAnswer, HttpRequest, Mail } from '../../../../src/features/rules/api/rule-services.js';
+import type { HttpResponse, HttpRequest, Mail } from '../../../../src/features/rules/api/rule-services.js';
 import {
   documentToSettings,
   type ReceiverSettings,
 } from '../../../../src/features/rules/receivers/receiver-settings.js';
 import { sendNotice } from '../../../../src/features/rules/receivers/send-notice.js';
-import { createTrialServices } from '../../../../src/features/rules/trial/trial-services.js';
+import { createDryRunServices } from '../../../../src/features/rules/trial/trial-services.js';
 import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
 import { finishNow } from '../../../../src/base/time/slices.js';
@@ -22,10 +22,10 @@ function read(source: string, tenant?: string): ReceiverSettings {
   return documentToSettings({ name: 'r', fields, texts: fields, files: new Map(), source, ...(tenant && { tenant }) });
 }
 
-async function send(source: string, answer: HttpAnswer, text = 'a <b> & [c](d)\ne') {
+async function send(source: string, answer: HttpResponse, text = 'a <b> & [c](d)\ne') {
   const got: { request?: HttpRequest; mail?: Mail; bytesMax?: number } = {};
   const services = {
-    ...createTrialServices(new Simulator({ seed: 1 }), () => undefined),
+    ...createDryRunServices(new Simulator({ seed: 1 }), () => undefined),
     readSecret: async (_source: string, name: string) => `of-${name}`,
     fetch: async (request: HttpRequest) => ((got.request = request), answer),
     sendMail: async (mail: Mail) => void (got.mail = mail),
@@ -37,7 +37,7 @@ async function send(source: string, answer: HttpAnswer, text = 'a <b> & [c](d)\n
   return { ...got, body: JSON.parse(String(got.request?.body ?? null)) };
 }
 
-const ok = (body: unknown): HttpAnswer => ({ status: 200, body });
+const ok = (body: unknown): HttpResponse => ({ status: 200, body });
 
 describe('the receiver types', () => {
   it('send a webhook the message, the alarms and its headers', async () => {

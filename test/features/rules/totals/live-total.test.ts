@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { faultToText } from '../../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../../src/features/rules/rule-fault.js';
 import { RuleMonitor } from '../../../../src/features/rules/rule-monitor.js';
 import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.js';
 import type { DeviceFeed } from '../../../../src/features/rules/state/rule-host.js';
@@ -235,7 +235,7 @@ describe('a total', () => {
       [`${head}total: { byLabel: site }\nto: /out`, /a field "properties"/],
     ] as const) {
       const result = compileRules([{ file: 'r.yaml', text }], new Simulator({ seed: 1 }));
-      assert.match(result.kind === 'faulty' ? result.faults.map(faultToText).join('\n') : '', expected);
+      assert.match(result.kind === 'faulty' ? result.faults.map(formatRuleFileError).join('\n') : '', expected);
     }
   });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { operate } from '../../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../../src/features/operations/operations-contract.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
@@ -25,7 +25,7 @@ async function readVoterConcerns(cluster: SimCluster): Promise<string> {
 }
 
 function drain(cluster: SimCluster, node: string): Promise<void> {
-  return cluster.settle(operate(cluster.node(node).rpc, { node, timeoutMs: 20_000 }, 'drain', { waitMs: 10_000 }));
+  return cluster.settle(invokeOnNode(cluster.node(node).rpc, { node, timeoutMs: 20_000 }, 'drain', { waitMs: 10_000 }));
 }
 
 describe('a voter that nobody can dial @slow', function undialed() {

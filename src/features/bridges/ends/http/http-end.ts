@@ -24,7 +24,7 @@ import { take } from '../../file/fields.js';
 import { httpFields } from '../options.js';
 
 type Secret = (() => Promise<string>) | undefined;
-type Place = Pick<HttpRequest, 'host' | 'port' | 'tls'> & { readonly proxy: HttpProxy | false };
+type Endpoint = Pick<HttpRequest, 'host' | 'port' | 'tls'> & { readonly proxy: HttpProxy | false };
 
 interface HttpSettings {
   readonly format: HttpFormat;
@@ -53,7 +53,7 @@ const compress = promisify(gzip);
  * over. A rejection is only trusted if the server has accepted something in both this batch and the previous one.
  * Otherwise the failure gets `needsWitness`.
  */
-export const httpEnd: BridgeEnd = {
+export const httpConnector: BridgeEnd = {
   configure(plan) {
     const settings = readSettings(plan);
     return {
@@ -65,10 +65,10 @@ export const httpEnd: BridgeEnd = {
       },
       probe: async (server, context) => void (await checkHealth(settings, server, context)),
       test: async (server, context) => {
-        const answer = await checkHealth(settings, server, context);
-        if (answer.status === 401 || answer.status === 407) throw toError(answer, context.clock.wallMs());
-        if (answer.status < 300) return undefined;
-        return `it answers HEAD with status ${answer.status}; only a message shows whether it takes a POST`;
+        const response = await checkHealth(settings, server, context);
+        if (response.status === 401 || response.status === 407) throw toError(response, context.clock.wallMs());
+        if (response.status < 300) return undefined;
+        return `it answers HEAD with status ${response.status}; only a message shows whether it takes a POST`;
       },
     };
   },
@@ -112,7 +112,7 @@ function openClient({ cancel }: BridgeContext): HttpClient {
   return client;
 }
 
-async function readPlace(settings: HttpSettings, server: BridgeServer): Promise<Place> {
+async function readEndpoint(settings: HttpSettings, server: BridgeServer): Promise<Endpoint> {
   const { tls } = server;
   const address = firstHost(server, tls === undefined ? 80 : 443);
   const given = settings.proxy === false ? false : await settings.proxy?.();
@@ -126,7 +126,7 @@ async function readPlace(settings: HttpSettings, server: BridgeServer): Promise<
  * resolve here.
  */
 async function checkPort(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
-  const { proxy, port } = await readPlace(settings, server);
+  const { proxy, port } = await readEndpoint(settings, server);
   const first = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
   (await context.dial(first, port)).destroy();
 }
@@ -140,15 +140,15 @@ async function checkHealth(
   const client = openClient(context);
   try {
     const headers = await readHeaders(settings, server);
-    const answer = await client.request({
-      ...(await readPlace(settings, server)),
+    const response = await client.request({
+      ...(await readEndpoint(settings, server)),
       method: healthPath === undefined ? 'HEAD' : 'GET',
       path: escapePath(healthPath ?? server.path),
       headers,
     });
-    const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(answer.status) : answer.status >= 300;
-    if (isDown) throw toError(answer, context.clock.wallMs());
-    return answer;
+    const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(response.status) : response.status >= 300;
+    if (isDown) throw toError(response, context.clock.wallMs());
+    return response;
   } finally {
     client.close();
   }
@@ -158,7 +158,7 @@ async function checkHealth(
  * True if the request is an insert into a ClickHouse that supports deduplication tokens. If the server rejects this
  * query, requests are sent as configured.
  */
-async function takesToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
+async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
   const [root, given] = request.path.split('?');
   const query = new URLSearchParams(given);
   if (!/^\s*INSERT\s+INTO\b/i.test(query.get('query') ?? '') || query.has(clickHouseToken.setting)) return false;
@@ -181,12 +181,12 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const given = await readHeaders(settings, server);
   const headers = { 'content-type': format.contentType, ...encoding, ...given };
   const secret = await settings.secret?.();
-  const place = await readPlace(settings, server);
+  const endpoint = await readEndpoint(settings, server);
   const typed = escapePath(server.path);
   const query = new URLSearchParams(typed.split('?')[1]);
   const path = format.toPath?.(typed, query) ?? typed;
   const client = openClient(context);
-  const hasToken = await takesToken(client, { ...place, path, headers: given });
+  const hasToken = await supportsToken(client, { ...endpoint, path, headers: given });
   const toPath = (ids: readonly string[], body: Uint8Array): string => (hasToken ? withToken(path, ids, body) : path);
   const log = new LimitedLog(context.logger, context.clock);
 
@@ -195,16 +195,16 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     const ids = items.map(({ message }) => message.id);
     const signature = secret === undefined ? {} : signWebhook(plain, ids, secret, context.clock.wallMs());
     const body = isCompressed ? await compress(plain) : plain;
-    const answer = await client.request({
-      ...place,
+    const response = await client.request({
+      ...endpoint,
       method: 'POST',
       path: toPath(ids, plain),
       headers: { ...headers, ...signature },
       body,
     });
-    if (answer.status >= 300) {
-      const refusal = toRefusal(answer, context.clock.wallMs());
-      const conflict = round < roundsMax ? format.learn?.(answer.text) : undefined;
+    if (response.status >= 300) {
+      const refusal = toRefusal(response, context.clock.wallMs());
+      const conflict = round < roundsMax ? format.learn?.(response.text) : undefined;
       if (conflict === undefined) return refusal;
       const adapted: Item<string>[] = [];
       for (const item of items) {
@@ -217,12 +217,12 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       context.onRepeated?.(adapted.length);
       return post(adapted, outcome, round + 1);
     }
-    for (const [at, refusal] of format.readResults?.(answer.text, items.length).entries() ?? []) {
+    for (const [at, refusal] of format.readResults?.(response.text, items.length).entries() ?? []) {
       if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);
     }
     return undefined;
   };
-  let isServerWell = true;
+  let isServerHealthy = true;
   return {
     async send(batch) {
       const outcome = new Outcome(batch, context);
@@ -234,9 +234,9 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
         return refusal;
       });
       // If nothing of the previous batch succeeded, the server may only have recovered in the middle of this one.
-      const isTrusted = isServerWell && passes > 0;
-      if (items.length > 0) isServerWell = passes > 0;
-      return isTrusted ? outcome.failures() : askForWitnesses(outcome.failures(), items);
+      const isTrusted = isServerHealthy && passes > 0;
+      if (items.length > 0) isServerHealthy = passes > 0;
+      return isTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
     },
     close: () => Promise.resolve(client.close()),
   };
@@ -246,7 +246,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
  * Sets `needsWitness` on the server's rejections, because a server may respond with 400 to everything, as for a wrong
  * port or parameter.
  */
-function askForWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
+function requireWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
   const indexes = new Set(sent.map(({ index }) => index));
   return failures.map((failure) =>
     indexes.has(failure.index) && failure.kind !== 'too-large' ? { ...failure, needsWitness: true } : failure,

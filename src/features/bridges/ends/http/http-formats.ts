@@ -2,9 +2,9 @@ import { ClusterError, readField } from '../../../../base/errors.js';
 import type { Sliced } from '../../../../base/time/slices.js';
 import { toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireText, routeOf } from '../clients.js';
+import { requireString, routeOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
-import { fieldsOf, timeToText } from '../values.js';
+import { fieldsOf, timeToIsoString } from '../values.js';
 import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
@@ -62,7 +62,7 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
  */
 export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat {
   const routes = forwards.map((forward) => {
-    requireText(forward, 'remoteTopic', 'give the name of the index or data stream');
+    requireString(forward, 'remoteTopic', 'give the name of the index or data stream');
     return take(forward, elasticsearchFields);
   });
   return {
@@ -70,14 +70,14 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
     encode(message) {
       const id = routeOf(routes, message).documentId?.(message.event);
       const action = { [id === undefined ? 'create' : 'index']: { _index: message.topic, _id: id ?? message.id } };
-      const document = { '@timestamp': timeToText(message.timeMs), ...toDocument(message) };
+      const document = { '@timestamp': timeToIsoString(message.timeMs), ...toDocument(message) };
       return encodeJson(document, `${JSON.stringify(action)}\n`);
     },
     join: joinLines,
     readResults(text, count) {
-      const answer: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : undefined;
-      if (readField(answer, 'errors') === false) return [];
-      const items = readField(answer, 'items');
+      const response: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : undefined;
+      if (readField(response, 'errors') === false) return [];
+      const items = readField(response, 'items');
       if (Array.isArray(items) && items.length === count) return items.map(readBulkItem);
       throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with _bulk');
     },

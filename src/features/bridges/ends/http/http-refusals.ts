@@ -14,13 +14,13 @@ const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|3
 const documentError = /^(?:\w*pars\w+|mapper|strict_dynamic_mapping|invalid_index_name)_exception$/;
 
 /** Classifies an error response. Throws if the content of the request is certainly not the cause. */
-export function toRefusal(answer: HttpResponse, wallMs: number): Refusal {
-  const { status, text, retryAfter } = answer;
-  const reason = describe(answer);
+export function toRefusal(response: HttpResponse, wallMs: number): Refusal {
+  const { status, text, retryAfter } = response;
+  const reason = describe(response);
   if (status === 413) return { kind: 'too-large', reason };
   if (status === 400 || status === 422 || clickHouseRowError.test(text)) return { kind: 'refused', reason };
   if ((status === 409 || status === 500) && retryAfter === undefined) return { kind: 'unclear', reason };
-  throw toError(answer, wallMs);
+  throw toError(response, wallMs);
 }
 
 /**
@@ -34,11 +34,11 @@ export function dropToRefusal(error: unknown): Refusal {
 }
 
 /** Converts a response to a server error, with the delay from `Retry-After`. */
-export function toError(answer: HttpResponse, wallMs: number): ClusterError {
-  const { status, retryAfter = '' } = answer;
+export function toError(response: HttpResponse, wallMs: number): ClusterError {
+  const { status, retryAfter = '' } = response;
   const retryAfterMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - wallMs;
   const code = status === 401 || status === 403 ? 'unauthorized' : 'unavailable';
-  return new ClusterError(code, describe(answer), retryAfterMs > 0 ? { details: { retryAfterMs } } : {});
+  return new ClusterError(code, describe(response), retryAfterMs > 0 ? { details: { retryAfterMs } } : {});
 }
 
 /** Reads the result of one document in a bulk response. Throws if the server is busy or broken. */

@@ -5,14 +5,14 @@ import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slic
 import { leavesOf } from '../../../../base/value-paths.js';
 import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireText, routeOf } from '../clients.js';
+import { requireString, routeOf } from '../clients.js';
 import {
   charactersPerPart,
   charactersPerSlice,
   escapeInSlices,
   fieldsOf,
-  longValueToText,
-  valueToText,
+  longValueToString,
+  valueToString,
 } from '../values.js';
 import { readTime } from '../read-time.js';
 import { type HttpFormat, joinLines } from './http-formats.js';
@@ -40,7 +40,7 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   };
   for (const url of urls) unitOf(new URLSearchParams(url.split('?')[1]));
   const routes = forwards.map((forward) => {
-    requireText(forward, 'remoteTopic', 'give the name of the measurement');
+    requireString(forward, 'remoteTopic', 'give the name of the measurement');
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
@@ -62,7 +62,7 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       let series = escapeName(message.topic, /[, ]/g);
       for (const [name, expression] of tags) {
         const value = expression(message.event) ?? '';
-        const text = isLongJson(value) ? yield* longValueToText(value) : valueToText(value);
+        const text = isLongJson(value) ? yield* longValueToString(value) : valueToString(value);
         if (text === '') continue;
         series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
       }
@@ -104,10 +104,10 @@ function* writeFields(
       yield;
     }
     if (!hasValue(value)) continue;
-    const usual = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
-    if (isFull(usual.length)) yield;
+    const encoded = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
+    if (isFull(encoded.length)) yield;
     const type = types.size === 0 ? undefined : types.get(`${topic}\n${name}`);
-    const text = type === undefined ? usual : adaptField([name, value], usual, type, given);
+    const text = type === undefined ? encoded : adaptField([name, value], encoded, type, given);
     if (text === undefined) continue;
     fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
   }
@@ -200,25 +200,25 @@ function escapeName(name: string, special = /[,= ]/g): string {
 
 function escapeLongName(name: string): Sliced<string> {
   checkName(name);
-  return escapeInSlices(name, (piece) => piece.replaceAll(/[,= ]/g, '\\$&'));
+  return escapeInSlices(name, (chunk) => chunk.replaceAll(/[,= ]/g, '\\$&'));
 }
 
 /**
  * Escapes a string field. This includes line breaks, because a server that first splits the body into lines would read
  * the rest as another point.
  */
-function escapeText(text: string): string {
+function escapeString(text: string): string {
   return text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n');
 }
 
 function* toLongField(value: unknown): Sliced<string> {
-  return `"${yield* escapeInSlices(yield* longValueToText(value), escapeText)}"`;
+  return `"${yield* escapeInSlices(yield* longValueToString(value), escapeString)}"`;
 }
 
 function toField(value: unknown, isInteger: boolean): string {
   if (typeof value === 'boolean') return String(value);
   if (isInteger && typeof value === 'string' && isLongInteger(value)) return `${value}i`;
-  if (typeof value !== 'number' && typeof value !== 'bigint') return `"${escapeText(valueToText(value))}"`;
+  if (typeof value !== 'number' && typeof value !== 'bigint') return `"${escapeString(valueToString(value))}"`;
   if (isInteger ? Number.isInteger(Number(value)) : Number.isFinite(Number(value))) {
     return isInteger ? `${value}i` : String(value);
   }

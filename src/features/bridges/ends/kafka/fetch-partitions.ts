@@ -35,15 +35,15 @@ export async function fetchPartitions(
 ): Promise<FetchedPartition[]> {
   const write = (): Writer => writeRequest(kafka.Writer.create(), positions, waitMs);
   const read = (_id: number, _key: number, _version: number, reader: Reader): FetchedPartition[] =>
-    readAnswer(kafka, reader);
-  const answers = await new Promise<FetchedPartition[]>((resolve, reject) => {
-    connection.send(fetchKey, fetchVersion, write, read, false, false, (error, answer) => {
-      if (Array.isArray(answer)) resolve(answer);
+    readResponse(kafka, reader);
+  const responses = await new Promise<FetchedPartition[]>((resolve, reject) => {
+    connection.send(fetchKey, fetchVersion, write, read, false, false, (error, response) => {
+      if (Array.isArray(response)) resolve(response);
       else reject(error);
     });
   });
-  const failed = answers.find(({ errorCode }) => errorCode !== 0);
-  if (failed === undefined) return answers;
+  const failed = responses.find(({ errorCode }) => errorCode !== 0);
+  if (failed === undefined) return responses;
   const { topic, partition, errorCode } = failed;
   throw new ClusterError('unavailable', `${describeCode(kafka, errorCode).reason} (${topic}, partition ${partition})`);
 }
@@ -61,7 +61,7 @@ function writeRequest(writer: Writer, positions: readonly Position[], waitMs: nu
   return writer.appendInt32(forgottenTopics).appendString(rack, false);
 }
 
-function readAnswer(kafka: Kafka, reader: Reader): FetchedPartition[] {
+function readResponse(kafka: Kafka, reader: Reader): FetchedPartition[] {
   const list = <Item>(read: () => Item): Item[] => reader.readArray(read, false, false);
   const [throttleBytes, sessionBytes, marksBytes, replicaBytes] = [4, 4, 24, 4];
   const code = reader.skip(throttleBytes).readInt16();

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.js';
-import { firstHost, requireText } from '../clients.js';
+import { firstHost, requireString } from '../clients.js';
 import { explain, isKafkaTopic, type Kafka } from './kafka-client.js';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
@@ -10,12 +10,12 @@ import { take } from '../../file/fields.js';
 import { kafkaFields, kafkaForwardFields } from '../options.js';
 import type { Resolved } from '../../../../config/field.js';
 
-const topicTodo = 'give the name of a Kafka topic: letters, digits, ".", "_" and "-"';
+const topicHint = 'give the name of a Kafka topic: letters, digits, ".", "_" and "-"';
 
 type Given = Resolved<typeof kafkaFields>;
 
 /** The connector for Kafka. It writes records, and reads them as a consumer group. */
-export const kafkaEnd: BridgeEnd = {
+export const kafkaConnector: BridgeEnd = {
   async configure(plan) {
     const kafka = await loadPeer('kafka', 'this bridge');
     const given = take(plan.settings, kafkaFields);
@@ -81,8 +81,8 @@ function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kaf
     createsTopics: createTopics,
     partitioner,
     partitions: forwards.map((forward) => {
-      const topic = requireText(forward, 'remoteTopic', topicTodo);
-      if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remoteTopic', topicTodo);
+      const topic = requireString(forward, 'remoteTopic', topicHint);
+      if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remoteTopic', topicHint);
       return take(forward, kafkaForwardFields).partition;
     }),
   };
@@ -96,8 +96,8 @@ function readReader(given: Given, { name, subscriptions }: BridgePlan): ReaderSe
     sessionTimeoutMs,
     decodedBytesMax: decodedMax,
     topics: subscriptions.map((subscription) => {
-      const topic = requireText(subscription, 'remoteTopic', topicTodo);
-      if (!isKafkaTopic(topic)) throw subscription.fault('remoteTopic', topicTodo);
+      const topic = requireString(subscription, 'remoteTopic', topicHint);
+      if (!isKafkaTopic(topic)) throw subscription.fault('remoteTopic', topicHint);
       return topic;
     }),
   };

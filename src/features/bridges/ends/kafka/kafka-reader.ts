@@ -67,8 +67,8 @@ export class KafkaReader {
       requestTimeout: idleWaitMs + context.sendTimeoutMs,
     });
     this.#consumer.on('consumer:group:join', () => (this.#isReassigned = true));
-    this.#consumer.on('consumer:heartbeat:error', ({ error }) => this.#lose(error));
-    this.#consumer.on('error', (error) => this.#lose(error));
+    this.#consumer.on('consumer:heartbeat:error', ({ error }) => this.#onLost(error));
+    this.#consumer.on('error', (error) => this.#onLost(error));
     destroyOnCancel(this.#consumer.connections, context);
     destroyOnCancel(this.#fetchPool, context);
     context.cancel.listen(() => {
@@ -82,7 +82,7 @@ export class KafkaReader {
   async start(deliver: Deliver): Promise<void> {
     this.#consumer.topics.trackAll(...this.#settings.topics);
     await this.#consumer.metadata({ topics: this.#consumer.topics.current });
-    this.#running = this.#run(deliver).catch((error: unknown) => this.#lose(error));
+    this.#running = this.#run(deliver).catch((error: unknown) => this.#onLost(error));
   }
 
   async close(): Promise<void> {
@@ -91,7 +91,7 @@ export class KafkaReader {
     await Promise.all([this.#consumer.close(), this.#fetchPool.close()]);
   }
 
-  #lose(error: unknown): void {
+  #onLost(error: unknown): void {
     if (!this.#isClosed) this.#client.context.onLost(explain(error));
   }
 
@@ -105,7 +105,7 @@ export class KafkaReader {
       if (counts !== this.#partitionCounts) await this.#consumer.joinGroup({});
       this.#partitionCounts = counts;
       if (this.#isReassigned) {
-        await this.#findPositions();
+        await this.#loadPositions();
         continue;
       }
       const byLeader = groupBy(
@@ -115,27 +115,27 @@ export class KafkaReader {
       if (byLeader.size === 0) {
         await sleep(clock, idleWaitMs);
       }
-      const faults: (ClusterError | undefined)[] = [];
+      const errors: (ClusterError | undefined)[] = [];
       const moved = await Promise.all(
         Array.from(byLeader, async ([leader, positions]) => {
-          const answers = await this.#fetch(brokers.get(leader), positions, waitMs);
-          for (const [position, answer] of answers) {
-            faults.push(await this.#deliver(position, answer, topics.get(position.topic)?.id ?? id, deliver));
+          const responses = await this.#fetch(brokers.get(leader), positions, waitMs);
+          for (const [position, response] of responses) {
+            errors.push(await this.#deliver(position, response, topics.get(position.topic)?.id ?? id, deliver));
           }
-          return answers.map(([position]) => position);
+          return responses.map(([position]) => position);
         }),
       );
       const served = new Set(moved.flat());
       await this.#commit([...served]);
-      const fault = faults.find((one) => one !== undefined);
-      if (fault !== undefined) throw fault;
+      const readError = errors.find((one) => one !== undefined);
+      if (readError !== undefined) throw readError;
       // Kafka fills a fetch in the order of the request, so the partitions that got nothing go first.
       this.#positions.sort((one, other) => Number(served.has(one)) - Number(served.has(other)));
       waitMs = served.size === 0 ? idleWaitMs : 0;
     }
   }
 
-  async #findPositions(): Promise<void> {
+  async #loadPositions(): Promise<void> {
     this.#isReassigned = false;
     this.#positions = [];
     const assignments = this.#consumer.assignments ?? [];
@@ -143,11 +143,11 @@ export class KafkaReader {
     const topics = assignments.map(({ topic }) => topic);
     this.#consumer.clearMetadata();
     const committed = await this.#consumer.listCommittedOffsets({ topics: assignments });
-    const firsts = await this.#consumer.listOffsets({ topics, timestamp: -2n });
-    const ends = await this.#consumer.listOffsets({ topics, timestamp: -1n, isolationLevel: 0 });
+    const firstOffsets = await this.#consumer.listOffsets({ topics, timestamp: -2n });
+    const endOffsets = await this.#consumer.listOffsets({ topics, timestamp: -1n, isolationLevel: 0 });
     this.#positions = assignments.flatMap(({ topic, partitions }) =>
       partitions.map((partition) => {
-        const [offset = -1n, first = 0n, end = 0n] = [committed, firsts, ends].map(
+        const [offset = -1n, first = 0n, end = 0n] = [committed, firstOffsets, endOffsets].map(
           (offsets) => offsets.get(topic)?.[partition],
         );
         if (offset < 0n) return { topic, partition, offset: this.#settings.start === 'latest' ? end : first };
@@ -170,10 +170,10 @@ export class KafkaReader {
   ): Promise<[Position, FetchedPartition][]> {
     if (broker === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const fetched = await fetchPartitions(this.#client.kafka, await this.#fetchPool.get(broker), positions, waitMs);
-    const answers = new Map(fetched.map((one) => [`${one.topic}:${one.partition}`, one]));
+    const responses = new Map(fetched.map((one) => [`${one.topic}:${one.partition}`, one]));
     return positions.flatMap((position) => {
-      const answer = answers.get(`${position.topic}:${position.partition}`);
-      return answer === undefined || answer.bytes.length === 0 ? [] : [[position, answer]];
+      const response = responses.get(`${position.topic}:${position.partition}`);
+      return response === undefined || response.bytes.length === 0 ? [] : [[position, response]];
     });
   }
 
@@ -183,13 +183,13 @@ export class KafkaReader {
    */
   async #deliver(
     position: Position,
-    answer: FetchedPartition,
+    response: FetchedPartition,
     topicId: string,
     deliver: Deliver,
   ): Promise<ClusterError | undefined> {
     const { topic, partition } = position;
     const routes = this.#settings.topics.flatMap((name, route) => (name === topic ? [route] : []));
-    const reading = new PartitionReading(this.#client.kafka, answer, position.offset, this.#settings.decodedBytesMax);
+    const reading = new PartitionReading(this.#client.kafka, response, position.offset, this.#settings.decodedBytesMax);
     for await (const records of reading.chunks()) {
       await deliver(
         records.flatMap((record) =>
@@ -215,11 +215,11 @@ function toMessage({ key, value, headers }: FetchedRecord, route: number, topic:
     topic,
     id,
     payload: value ?? emptyBytes,
-    headers: Object.fromEntries(headers.map(([name, text]) => [toText(name), toText(text)])),
-    ...(key === undefined ? {} : { key: toText(key) }),
+    headers: Object.fromEntries(headers.map(([name, text]) => [decodeString(name), decodeString(text)])),
+    ...(key === undefined ? {} : { key: decodeString(key) }),
   };
 }
 
-function toText(bytes: Uint8Array = emptyBytes): string {
+function decodeString(bytes: Uint8Array = emptyBytes): string {
   return toBuffer(bytes).toString();
 }

@@ -5,8 +5,8 @@ import { sleep } from '../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
 import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
-import { valueToText } from '../values.js';
-import type { OfEvent } from '../../file/field-kinds.js';
+import { valueToString } from '../values.js';
+import type { EventFunction } from '../../file/field-kinds.js';
 import {
   describeCode,
   destroyOnCancel,
@@ -25,7 +25,7 @@ export interface WriterSettings {
   readonly createsTopics: boolean;
   readonly partitioner: 'murmur2' | 'crc32' | 'round-robin';
   /** The field `partition` of each forward. */
-  readonly partitions: readonly (OfEvent<unknown> | undefined)[];
+  readonly partitions: readonly (EventFunction<unknown> | undefined)[];
 }
 
 type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;
@@ -89,7 +89,7 @@ export class KafkaWriter {
    * True if a failed request may have been stored, so that a new producer id is needed. Kafka would drop other records
    * with the same sequence numbers as duplicates.
    */
-  #isUnsure = false;
+  #needsNewIdentity = false;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
     this.#client = client;
@@ -175,7 +175,7 @@ export class KafkaWriter {
     const { partitions, partitioner } = this.#settings;
     const expression = partitions[message.route];
     if (expression !== undefined) {
-      const chosen = valueToText(expression(message.event));
+      const chosen = valueToString(expression(message.event));
       if (/^\d+$/.test(chosen) && Number(chosen) < count) return Number(chosen);
       throw new ClusterError('invalid-value', `the topic ${message.topic} has no partition ${chosen.slice(0, 40)}`);
     }
@@ -183,11 +183,11 @@ export class KafkaWriter {
     return (partitioner === 'crc32' ? crc32(key) : murmur2(key)) % count;
   }
 
-  async #identify(): Promise<void> {
-    if (!this.#settings.idempotent || (this.#identity !== undefined && !this.#isUnsure)) return;
+  async #ensureIdentity(): Promise<void> {
+    if (!this.#settings.idempotent || (this.#identity !== undefined && !this.#needsNewIdentity)) return;
     this.#identity = await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
     this.#sequences.clear();
-    this.#isUnsure = false;
+    this.#needsNewIdentity = false;
   }
 
   /**
@@ -197,7 +197,7 @@ export class KafkaWriter {
   async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
     const { kafka, context } = this.#client;
     if (groups.length === 0) return [];
-    await this.#identify();
+    await this.#ensureIdentity();
     const head = {
       compression: this.#settings.compression,
       producer: this.#identity,
@@ -209,7 +209,10 @@ export class KafkaWriter {
         topic,
         partition,
         items,
-        bytes: recordsToBatch(kafka, items, { ...head, firstSequence: this.#sequences.get(placeOf(group)) ?? 0 }),
+        bytes: recordsToBatch(kafka, items, {
+          ...head,
+          firstSequence: this.#sequences.get(partitionKeyOf(group)) ?? 0,
+        }),
       };
     });
     for (let attempt = 1; ; attempt += 1) {
@@ -240,18 +243,18 @@ export class KafkaWriter {
       if (codes[at] === 0) {
         request.result = 'stored';
         this.#sequences.set(
-          placeOf(request),
-          ((this.#sequences.get(placeOf(request)) ?? 0) + request.items.length) % 2 ** 31,
+          partitionKeyOf(request),
+          ((this.#sequences.get(partitionKeyOf(request)) ?? 0) + request.items.length) % 2 ** 31,
         );
         continue;
       }
       const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
       const known = refusalKinds.get(id);
-      const isOfLink = known === undefined && (isPassing || producerError.test(id));
+      const isLinkError = known === undefined && (isPassing || producerError.test(id));
       // An earlier attempt may have been stored, so its sequence numbers must not be reused for other records.
-      if (isOfLink || !isFirst) failure = reason;
+      if (isLinkError || !isFirst) failure = reason;
       else request.result = { kind: 'unclear', ...known, reason };
-      if (known === undefined && request.result !== undefined) this.#isUnsure = true;
+      if (known === undefined && request.result !== undefined) this.#needsNewIdentity = true;
     }
     if (failure !== undefined) throw new ClusterError('unavailable', failure);
   }
@@ -270,6 +273,6 @@ function toTopicRefusal(topic: string, error: unknown): Refusal {
   return { ...known, reason: `${withoutCode(explain(error).message)} (${topic})` };
 }
 
-function placeOf({ topic, partition }: Group): string {
+function partitionKeyOf({ topic, partition }: Group): string {
   return `${topic}:${partition}`;
 }

@@ -17,23 +17,23 @@ export class PartitionReading {
   /** The error that ended the iteration early, if any. */
   fault: ClusterError | undefined;
   readonly #kafka: Kafka;
-  readonly #answer: FetchedPartition;
+  readonly #response: FetchedPartition;
   readonly #bytesMax: number;
 
-  constructor(kafka: Kafka, answer: FetchedPartition, offset: bigint, bytesMax: number) {
+  constructor(kafka: Kafka, response: FetchedPartition, offset: bigint, bytesMax: number) {
     this.#kafka = kafka;
-    this.#answer = answer;
+    this.#response = response;
     this.offset = offset;
     this.#bytesMax = bytesMax;
   }
 
   async *chunks(): AsyncGenerator<FetchedRecord[]> {
-    const isCommitted = createCommitFilter(this.#answer);
+    const isCommitted = createCommitFilter(this.#response);
     let chunk: FetchedRecord[] = [];
     let bytes = 0;
     let current: FetchedBatch | undefined;
     try {
-      for (const batch of splitBatches(this.#kafka, this.#answer.bytes)) {
+      for (const batch of splitBatches(this.#kafka, this.#response.bytes)) {
         current = batch;
         for (const record of isCommitted(batch) ? await readRecords(this.#kafka, batch, this.#bytesMax) : []) {
           if (record.offset < this.offset) continue;
@@ -54,7 +54,7 @@ export class PartitionReading {
   }
 
   #explain(cause: unknown, batch: FetchedBatch | undefined): ClusterError {
-    const { topic, partition } = this.#answer;
+    const { topic, partition } = this.#response;
     const place = batch === undefined ? '' : `, offset ${batch.firstOffset} (compression: ${batch.codec ?? '?'})`;
     const todo = readField(cause, 'code') === 'too-large' ? '; raise decodedMax' : '';
     const text = `Kafka: cannot read ${topic}, partition ${partition}${place}: ${withoutCode(errorText(cause))}${todo}`;

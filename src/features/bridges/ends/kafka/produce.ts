@@ -34,9 +34,9 @@ export async function produce(
   };
   const { api, parseResponse } = kafka.produceV7;
   const response = await new Promise<unknown>((resolve, reject) => {
-    connection.send(api.key, api.version, write, parseResponse, false, false, (error, answer) => {
+    connection.send(api.key, api.version, write, parseResponse, false, false, (error, parsed) => {
       // If one partition has failed, the whole response is inside the error.
-      const found = error === null ? answer : readField(error, 'response');
+      const found = error === null ? parsed : readField(error, 'response');
       if (found === undefined) reject(error);
       else resolve(found);
     });

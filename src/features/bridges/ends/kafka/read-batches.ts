@@ -105,16 +105,16 @@ function* eachRecord(plain: Buffer, count: number, firstOffset: bigint): Generat
 
 /** Reads a non-negative zigzag varint, which is encoded as twice its value. */
 function readCount(reader: ByteReader): number {
-  const double = reader.varint();
-  if (double % 2 === 0) return double / 2;
+  const zigzag = reader.varint();
+  if (zigzag % 2 === 0) return zigzag / 2;
   reader.fail();
   return 0;
 }
 
 /** Reads length-prefixed bytes. A length of -1, encoded as 1, means null. */
 function readBytes(reader: ByteReader): Uint8Array | undefined {
-  const double = reader.varint();
-  if (double % 2 === 0) return reader.bytes(double / 2);
-  if (double !== 1) reader.fail();
+  const zigzag = reader.varint();
+  if (zigzag % 2 === 0) return reader.bytes(zigzag / 2);
+  if (zigzag !== 1) reader.fail();
   return undefined;
 }

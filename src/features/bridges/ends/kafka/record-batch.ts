@@ -31,8 +31,8 @@ const positionName = Buffer.from(positionHeader);
 
 /** Encodes records as one batch. `records` must not be empty. */
 export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], head: BatchHead): Buffer {
-  const firstMs = records.reduce((least, { message }) => Math.min(least, Math.floor(message.timeMs)), Infinity);
-  const lastMs = records.reduce((most, { message }) => Math.max(most, Math.floor(message.timeMs)), 0);
+  const firstMs = records.reduce((min, { message }) => Math.min(min, Math.floor(message.timeMs)), Infinity);
+  const lastMs = records.reduce((max, { message }) => Math.max(max, Math.floor(message.timeMs)), 0);
   const all = new ByteWriter(records.length * 320);
   const one = new ByteWriter();
   let index = 0;
@@ -73,13 +73,13 @@ function writeHeaders(
   const names = Object.keys(headers).filter(isForeign);
   writer.varint(2 * (names.length + 2));
   for (const name of names) {
-    writeText(writer, name);
-    writeText(writer, headers[name] ?? '');
+    writeString(writer, name);
+    writeString(writer, headers[name] ?? '');
   }
   writeBytes(writer, idName);
-  writeText(writer, id);
+  writeString(writer, id);
   writeBytes(writer, positionName);
-  writeText(writer, `${positionPrefix}${sequence}`);
+  writeString(writer, `${positionPrefix}${sequence}`);
 }
 
 function isForeign(name: string): boolean {
@@ -92,7 +92,7 @@ function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
 }
 
 /** Writes a string. Most headers are short ASCII strings, which are copied without calling an encoder. */
-function writeText(writer: ByteWriter, text: string): void {
+function writeString(writer: ByteWriter, text: string): void {
   if (text.length < 64) {
     const start = writer.open(text.length + 1);
     const { buffer } = writer;

@@ -4,11 +4,11 @@ import { connect as connectTls } from 'node:tls';
 import type { Clock } from '../../../../base/clock.js';
 import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import type { BridgeTls } from '../../api/bridge.js';
-import { hostToText } from '../clients.js';
+import { hostToString } from '../clients.js';
 
 /** Size of the prefix of a gRPC message: a compression flag and the length. */
 const prefixBytes = 5;
-const answerBytesMax = 4 * 1024 * 1024;
+const responseBytesMax = 4 * 1024 * 1024;
 
 /**
  * Makes unary gRPC calls over one socket. `@grpc/grpc-js` is not used, because it leaves the socket to an unresponsive
@@ -30,7 +30,7 @@ export class GrpcConnection {
       this.#sockets.add(socket);
       return socket.once('close', () => this.#sockets.delete(socket));
     };
-    const url = `${tls === undefined ? 'http' : 'https'}://${hostToText(address)}`;
+    const url = `${tls === undefined ? 'http' : 'https'}://${hostToString(address)}`;
     // Session errors are ignored here, because each call receives them too.
     this.#open = () => connect(url, { createConnection, maxSessionMemory: 256 }).on('error', () => undefined);
   }
@@ -55,15 +55,15 @@ export class GrpcConnection {
       stream.on('response', keep).on('trailers', keep);
       stream.on('data', (chunk: Buffer) => {
         size += chunk.length;
-        if (size <= answerBytesMax) chunks.push(chunk);
-        else stream.destroy(new ClusterError('too-large', `an answer has more than ${answerBytesMax} bytes`));
+        if (size <= responseBytesMax) chunks.push(chunk);
+        else stream.destroy(new ClusterError('too-large', `an answer has more than ${responseBytesMax} bytes`));
       });
       stream.on('error', (error) => fail(errorText(readField(error, 'cause') ?? error)));
       stream.on('close', () => {
-        const answer = Buffer.concat(chunks);
+        const response = Buffer.concat(chunks);
         const isWhole =
-          answer.length >= prefixBytes && answer[0] === 0 && answer.readUInt32BE(1) === size - prefixBytes;
-        if (status['grpc-status'] === '0' && isWhole) resolve(new Uint8Array(answer.subarray(prefixBytes)));
+          response.length >= prefixBytes && response[0] === 0 && response.readUInt32BE(1) === size - prefixBytes;
+        if (status['grpc-status'] === '0' && isWhole) resolve(new Uint8Array(response.subarray(prefixBytes)));
         else fail(String(status['grpc-message'] ?? 'no complete answer; check that this is the port for gRPC'));
       });
       const frame = Buffer.concat([Buffer.alloc(prefixBytes), request]);

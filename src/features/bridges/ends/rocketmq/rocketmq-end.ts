@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../base/errors.js';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd } from '../../api/bridge.js';
-import { requireOneHost, requireText, routeOf } from '../clients.js';
+import { requireOneHost, requireString, routeOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
 import { take } from '../../file/fields.js';
@@ -28,16 +28,16 @@ const topicNotFound = 40_402;
 const callsMax = 64;
 
 /** The connector that sends to RocketMQ 5 through its gRPC proxy. */
-export const rocketmqEnd: BridgeEnd = {
+export const proxyConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
     const { namespace = '' } = take(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
       // While a broker is down, its topics are "not found". Only with fixed topic names is it certain that the bridge
       // should then wait.
-      const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
-      const topic = requireText(forward, 'remoteTopic', todo);
-      if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', todo);
+      const hint = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
+      const topic = requireString(forward, 'remoteTopic', hint);
+      if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', hint);
       return {
         topic: `${forward.text('prefix') ?? ''}${topic}${forward.text('suffix') ?? ''}`,
         tag: take(forward, rocketmqForwardFields).tag,

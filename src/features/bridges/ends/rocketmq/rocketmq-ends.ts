@@ -1,11 +1,11 @@
 import type { BridgeEnd } from '../../api/bridge.js';
 
 /** The connector for RocketMQ, which has two protocols. The URL scheme selects either name servers or a gRPC proxy. */
-export const rocketmqEnds: BridgeEnd = {
+export const rocketmqConnector: BridgeEnd = {
   async configure(plan) {
     const classic = plan.urls.filter((url) => url.startsWith('rocketmq-namesrv:'));
     if (classic.length === plan.urls.length) {
-      return (await import('./classic/classic-end.js')).classicEnd.configure(plan);
+      return (await import('./classic/classic-end.js')).classicConnector.configure(plan);
     }
     if (classic.length > 0) throw plan.settings.fault('server', 'give only name servers, or only proxies');
     if (plan.subscriptions.length > 0) {
@@ -14,6 +14,6 @@ export const rocketmqEnds: BridgeEnd = {
         'through the proxy a bridge only sends: give the name servers, as rocketmq-namesrv://HOST:9876',
       );
     }
-    return (await import('./rocketmq-end.js')).rocketmqEnd.configure(plan);
+    return (await import('./rocketmq-end.js')).proxyConnector.configure(plan);
   },
 };

@@ -5,7 +5,7 @@ import { within } from '../../../../base/time/waiting.js';
 import type { Peers } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridge.js';
 import { firstHost, headersOf } from '../clients.js';
-import { timeToText } from '../values.js';
+import { timeToIsoString } from '../values.js';
 import { GrpcConnection } from './grpc-connection.js';
 import { digest, toMessageId } from './message-id.js';
 
@@ -49,11 +49,11 @@ export class RocketmqProxy {
     const scheme = { 4: AddressScheme.IPV4, 6: AddressScheme.IPV6 }[isIP(host)] ?? AddressScheme.DOMAIN_NAME;
     const endpoints = new Endpoints().setScheme(scheme).setAddressesList([new Address().setHost(host).setPort(port)]);
     const request = new QueryRouteRequest().setTopic(this.#resource(topic)).setEndpoints(endpoints);
-    const answer = QueryRouteResponse.deserializeBinary(await this.#call('QueryRoute', request.serializeBinary()));
-    const isFifo = answer
+    const response = QueryRouteResponse.deserializeBinary(await this.#call('QueryRoute', request.serializeBinary()));
+    const isFifo = response
       .getMessageQueuesList()
       .some((queue) => queue.getAcceptMessageTypesList().includes(MessageType.FIFO));
-    return { ...toStatus(answer.getStatus()), isFifo };
+    return { ...toStatus(response.getStatus()), isFifo };
   }
 
   /** Sends one message per call, because the proxy ignores the message group in a call with several. */
@@ -78,8 +78,8 @@ export class RocketmqProxy {
       .setBody(message.payload);
     for (const [name, value] of headersOf(message, this.#context)) sent.getUserPropertiesMap().set(name, value);
     const request = new SendMessageRequest().setMessagesList([sent]);
-    const answer = SendMessageResponse.deserializeBinary(await this.#call('SendMessage', request.serializeBinary()));
-    return toStatus(answer.getEntriesList()[0]?.getStatus() ?? answer.getStatus());
+    const response = SendMessageResponse.deserializeBinary(await this.#call('SendMessage', request.serializeBinary()));
+    return toStatus(response.getEntriesList()[0]?.getStatus() ?? response.getStatus());
   }
 
   close(): void {
@@ -97,7 +97,7 @@ export class RocketmqProxy {
 
   #metadata(): Record<string, string> {
     const { username, password = '' } = this.#server;
-    const time = timeToText(this.#context.clock.wallMs()).replaceAll(/[-:]|\.\d+/g, '');
+    const time = timeToIsoString(this.#context.clock.wallMs()).replaceAll(/[-:]|\.\d+/g, '');
     const metadata = new Map([
       ['user-agent', 'scalebus'],
       ['grpc-timeout', `${Math.ceil(this.#context.sendTimeoutMs)}m`],

@@ -7,7 +7,7 @@ import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import { toBuffer } from '../clients.js';
 import { readTime } from '../read-time.js';
-import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToText, valueToText } from '../values.js';
+import { charactersPerPart, charactersPerSlice, escapeInSlices, longValueToString, valueToString } from '../values.js';
 import type { Cell, ColumnKind, ColumnType, Dialect } from './database.js';
 
 /**
@@ -50,29 +50,29 @@ export function weighCell(cell: Cell): number {
 function* toLongScalar(value: unknown, type: ColumnType | undefined, dialect: Dialect): Sliced<Cell> {
   const kind = type?.kind;
   if (kind === 'json') return yield* toJsonInSlices(value);
-  return toScalar(kind === 'time' || isBytes(value) ? value : yield* longValueToText(value), type, dialect);
+  return toScalar(kind === 'time' || isBytes(value) ? value : yield* longValueToString(value), type, dialect);
 }
 
 /** Writes a PostgreSQL array literal, such as `{"1",NULL}`. MySQL has no arrays. */
 function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellParts): Sliced<string> {
   const { dialect, isFull } = parts;
-  const texts: string[] = [];
+  const literals: string[] = [];
   let written = '';
   for (const item of items) {
-    if (isFull(charactersPerPart + (texts.at(-1)?.length ?? 0))) {
-      if (texts.length > 0) written += `${texts.splice(0).join()},`;
+    if (isFull(charactersPerPart + (literals.at(-1)?.length ?? 0))) {
+      if (literals.length > 0) written += `${literals.splice(0).join()},`;
       yield;
     }
     if (Array.isArray(item) && type.kind !== 'json') {
-      texts.push(yield* writeArray(item, type, parts));
+      literals.push(yield* writeArray(item, type, parts));
       continue;
     }
     const cell = isLongJson(item) ? yield* toLongScalar(item, type, dialect) : toScalar(item, type, dialect);
     const text = isBytes(cell) ? `\\x${toBuffer(cell).toString('hex')}` : String(cell);
     const escaped = text.length > charactersPerSlice ? yield* escapeInSlices(text, escapeItem) : escapeItem(text);
-    texts.push(cell === null ? 'NULL' : `"${escaped}"`);
+    literals.push(cell === null ? 'NULL' : `"${escaped}"`);
   }
-  return `{${written}${texts.join()}}`;
+  return `{${written}${literals.join()}}`;
 }
 
 function escapeItem(text: string): string {
@@ -104,7 +104,7 @@ function toPlainCell(value: unknown, kind: ColumnKind | undefined, dialect: Dial
   if (typeof value === 'number' && Number.isFinite(value)) return value;
   if (typeof value === 'number' && kind === 'number' && dialect.storesNanAsNull === true) return null;
   if (isBytes(value)) return bytesToCell(toBuffer(value), kind);
-  return kind === 'binary' ? dialect.binary(valueToText(value)) : valueToText(value);
+  return kind === 'binary' ? dialect.binary(valueToString(value)) : valueToString(value);
 }
 
 /**

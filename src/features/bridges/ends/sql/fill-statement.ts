@@ -17,7 +17,7 @@ export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cel
     parts.push(sql.slice(from, to));
     from = to + 1;
     if (typeof cell !== 'string' || cell.length <= charactersPerSlice) parts.push(escape(cell));
-    else parts.push("'", yield* escapeInSlices(cell, (piece) => escape(piece).slice(1, -1)), "'");
+    else parts.push("'", yield* escapeInSlices(cell, (chunk) => escape(chunk).slice(1, -1)), "'");
     if (!isFull(weighCell(cell))) continue;
     // Join now, because the driver's result holds an object for each escaped character until it is flattened.
     filled += parts.splice(0).join('');

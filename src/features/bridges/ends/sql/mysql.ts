@@ -1,6 +1,6 @@
 import type { FieldPacket } from 'mysql2/promise';
 import { ClusterError, readField } from '../../../../base/errors.js';
-import { timeToText } from '../values.js';
+import { timeToIsoString } from '../values.js';
 import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
 import { fillStatement } from './fill-statement.js';
 import type { PlannedType, TablePlan } from './table-plan.js';
@@ -64,7 +64,7 @@ export async function loadMysql(): Promise<Dialect> {
       );
       return `ON DUPLICATE KEY UPDATE ${changes.join()}`;
     },
-    time: (timeMs, moreDigits = '') => timeToText(timeMs).slice(0, -1).replace('T', ' ') + moreDigits,
+    time: (timeMs, moreDigits = '') => timeToIsoString(timeMs).slice(0, -1).replace('T', ' ') + moreDigits,
     binary: (text) => text,
     epochMs: (column) => `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', ${column}) DIV 1000`,
     findRefusal(error) {

@@ -1,5 +1,5 @@
 import { ClusterError, readField } from '../../../../base/errors.js';
-import { timeToText } from '../values.js';
+import { timeToIsoString } from '../values.js';
 import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
 import { createPostgresqlTable, quote } from './postgresql-tables.js';
 import type { PostgresqlClient } from '../../../../io/sql/postgresql-client.js';
@@ -67,7 +67,7 @@ export async function loadPostgresql(): Promise<Dialect> {
       const where = replaces === undefined ? '' : ` WHERE ${replaces}`;
       return `ON CONFLICT (${keys.join()}) DO UPDATE SET ${changes.join()}${where}`;
     },
-    time: (timeMs, moreDigits = '') => `${timeToText(timeMs).slice(0, -1)}${moreDigits}Z`,
+    time: (timeMs, moreDigits = '') => `${timeToIsoString(timeMs).slice(0, -1)}${moreDigits}Z`,
     // Send bytes, because the server would read each backslash of a string as an escape. Only the hexadecimal form
     // `\x…` is passed on for the server to decode.
     binary: (text) => (/^\\x[\da-fA-F]*$/.test(text) && text.length % 2 === 0 ? text : Buffer.from(text)),

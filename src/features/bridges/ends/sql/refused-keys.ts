@@ -5,7 +5,7 @@ const keysMax = 3;
 const messagesMax = 10;
 
 /** The rejections of a forward since its last success. */
-interface Run {
+interface FailureStreak {
   readonly keys: Set<string>;
   messages: number;
 }
@@ -18,27 +18,27 @@ interface Run {
  * messages fail and none succeeds, they stay in the queue until one does (`needsWitness`).
  */
 export class RefusedKeys {
-  readonly #runs = new Map<number, Run>();
+  readonly #streaks = new Map<number, FailureStreak>();
 
   /**
    * Records the result of a batch, and returns its failures with `needsWitness` set where the table may be the cause.
    */
   classify(batch: readonly BridgeMessage[], failures: readonly BridgeFailure[]): readonly BridgeFailure[] {
-    if (failures.length === 0 && this.#runs.size === 0) return failures;
+    if (failures.length === 0 && this.#streaks.size === 0) return failures;
     const kinds = new Map(failures.map(({ index, kind }) => [index, kind]));
     for (const [index, message] of batch.entries()) if (kinds.get(index) === 'refused') this.#count(message);
-    for (const [index, { route }] of batch.entries()) if (!kinds.has(index)) this.#runs.delete(route);
-    const isDoubtful = ({ index, kind }: BridgeFailure): boolean => {
-      const run = kind === 'refused' ? this.#runs.get(batch[index]?.route ?? -1) : undefined;
-      return run !== undefined && (run.keys.size === keysMax || run.messages >= messagesMax);
+    for (const [index, { route }] of batch.entries()) if (!kinds.has(index)) this.#streaks.delete(route);
+    const isSuspect = ({ index, kind }: BridgeFailure): boolean => {
+      const streak = kind === 'refused' ? this.#streaks.get(batch[index]?.route ?? -1) : undefined;
+      return streak !== undefined && (streak.keys.size === keysMax || streak.messages >= messagesMax);
     };
-    return failures.map((failure) => (isDoubtful(failure) ? { ...failure, needsWitness: true } : failure));
+    return failures.map((failure) => (isSuspect(failure) ? { ...failure, needsWitness: true } : failure));
   }
 
   #count({ route, key }: BridgeMessage): void {
-    const run = this.#runs.get(route) ?? { keys: new Set<string>(), messages: 0 };
-    this.#runs.set(route, run);
-    run.messages += 1;
-    if (run.keys.size < keysMax) run.keys.add(key);
+    const streak = this.#streaks.get(route) ?? { keys: new Set<string>(), messages: 0 };
+    this.#streaks.set(route, streak);
+    streak.messages += 1;
+    if (streak.keys.size < keysMax) streak.keys.add(key);
   }
 }

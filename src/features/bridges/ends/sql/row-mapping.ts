@@ -1,5 +1,5 @@
 import type { BridgeMessage, BridgeSettings } from '../../api/bridge.js';
-import { requireText } from '../clients.js';
+import { requireString } from '../clients.js';
 import { fieldsOf } from '../values.js';
 import { take } from '../../file/fields.js';
 import { rowFields } from '../options.js';
@@ -43,13 +43,14 @@ const plainName = /^[\p{L}\p{N}_ $-]{1,64}$/u;
 export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping[] {
   const all = forwards.map((forward) => ({ forward, mapping: readRowMapping(forward) }));
   for (const { forward, mapping } of all) {
-    const odd = [...(mapping.plan?.types.keys() ?? [])].find((name) => !plainName.test(name));
-    if (odd !== undefined) throw forward.fault('createTable', `name the column ${odd} with letters, digits and _`);
+    const invalidName = [...(mapping.plan?.types.keys() ?? [])].find((name) => !plainName.test(name));
+    if (invalidName !== undefined)
+      throw forward.fault('createTable', `name the column ${invalidName} with letters, digits and _`);
     const plan = all.find((other) => other.mapping.plan?.table === mapping.table)?.mapping.plan;
     if (plan === undefined) continue;
     // The bridge never alters a table, so a column that the first `createTable` omits would block it forever.
-    const lacking = mapping.columns.find((name) => !plan.types.has(name));
-    if (lacking !== undefined) throw forward.fault('table', `add ${lacking} to the first createTable of this table`);
+    const missing = mapping.columns.find((name) => !plan.types.has(name));
+    if (missing !== undefined) throw forward.fault('table', `add ${missing} to the first createTable of this table`);
     const empty = plan.key.find((name) => !mapping.columns.includes(name));
     if (empty !== undefined) throw forward.fault('columns', `fill ${empty}, which is in the key of the created table`);
   }
@@ -59,7 +60,7 @@ export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping
 function readRowMapping(forward: BridgeSettings): RowMapping {
   const given = take(forward, rowFields);
   const { each, upsert = [], history } = given;
-  const table = requireText(forward, 'table', 'give the name of the table');
+  const table = requireString(forward, 'table', 'give the name of the table');
   if (!table.split('.').every((part) => plainName.test(part))) {
     throw forward.fault('table', 'give a name without quotes, such as plant.readings');
   }

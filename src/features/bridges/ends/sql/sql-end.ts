@@ -20,12 +20,12 @@ import { SqlTable } from './sql-table.js';
 import type { Logger } from '../../../../base/logger.js';
 
 /** Writes rows to PostgreSQL or TimescaleDB. */
-export const postgresqlEnd: BridgeEnd = createSqlEnd(loadPostgresql);
+export const postgresqlConnector: BridgeEnd = createSqlConnector(loadPostgresql);
 
 /** Writes rows to MySQL or MariaDB. */
-export const mysqlEnd: BridgeEnd = createSqlEnd(loadMysql);
+export const mysqlConnector: BridgeEnd = createSqlConnector(loadMysql);
 
-function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
+function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
   return {
     async configure(plan) {
       requireOneHost(plan);

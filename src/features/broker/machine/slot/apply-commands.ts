@@ -3,7 +3,7 @@ import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { StoredMessage } from '../delivery.js';
 import type { Session } from '../session.js';
 import type { BrokerSlot } from './broker-slot.js';
-import { type Answer, type CarriedMessage, type CommandsRequest, done } from './commands.js';
+import { type SlotResponse, type CarriedMessage, type CommandsRequest, done } from './commands.js';
 import { findTerms } from './find-terms.js';
 import type { DeliveryTerms, Serial } from './records.js';
 import type { MatchingSession, SlotHost } from './slot-host.js';
@@ -20,20 +20,20 @@ export function applyCommands(
   node: string,
   slots: ReadonlyMap<number, BrokerSlot>,
   host: SlotHost,
-): Answer[] {
+): SlotResponse[] {
   const served = { all: slots, keeping: [...slots.values()].filter(({ gaps }) => gaps.state !== 'closed') };
-  const answers: Answer[] = [];
+  const responses: SlotResponse[] = [];
   let endBytes = host.writtenBytes + workBytes;
   for (const { number, slot, command } of commands) {
     if (host.writtenBytes >= endBytes) break;
-    if (command.kind === 'publish') answers.push(done(publish(command, { source, number }, served, host)));
-    else if (command.kind === 'probe') answers.push(probe(command.filter, slots, host));
-    else answers.push(slots.get(slot)?.apply(command, { source, number }, node) ?? done(codes.busy));
+    if (command.kind === 'publish') responses.push(done(publish(command, { source, number }, served, host)));
+    else if (command.kind === 'probe') responses.push(probe(command.filter, slots, host));
+    else responses.push(slots.get(slot)?.apply(command, { source, number }, node) ?? done(codes.busy));
     endBytes -= command.kind === 'retain' ? retainBytes : commandBytes;
   }
-  const last = { source, number: commands[answers.length - 1]?.number ?? 0 };
+  const last = { source, number: commands[responses.length - 1]?.number ?? 0 };
   for (const { journal } of slots.values()) if (journal.hasEffects) journal.markSeen(last);
-  return answers;
+  return responses;
 }
 
 /**
@@ -53,7 +53,7 @@ interface ServedSlots {
   readonly keeping: readonly BrokerSlot[];
 }
 
-function probe(filter: string, slots: ServedSlots['all'], host: SlotHost): Answer {
+function probe(filter: string, slots: ServedSlots['all'], host: SlotHost): SlotResponse {
   const prefix = filterToPrefix(filter);
   const candidates = host.counters.retained === 0 ? [] : [...slots.values()];
   return {
@@ -84,7 +84,7 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
     const own = slot === undefined ? codes.noSubscribers : deliver(publication, slot, matching);
     if (code !== codes.busy && own !== codes.noSubscribers) code = own;
   }
-  for (const slot of slots.keeping) keepForMissing(publication, slot);
+  for (const slot of slots.keeping) bufferForMissing(publication, slot);
   if (job !== undefined) for (const { journal } of changed ?? []) journal.markSeen(job);
   return code;
 }
@@ -98,7 +98,7 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   // This precedes the duplicate check, because the first response may have been `busy` too. No publisher waits for the
   // response to a job.
   if (job === undefined && queues.mustWithhold(session.clientId, message, terms, serial)) return codes.busy;
-  if (isRepeated(slot, serial, job) || getsFromItsNode(slot, session, terms)) return codes.success;
+  if (isDuplicate(slot, serial, job) || isDeliveredLocally(slot, session, terms)) return codes.success;
   queues.deliver(session, message, stored, terms);
   if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
   changed?.add(slot);
@@ -109,17 +109,17 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
  * Buffers a message for the missing sessions of a gap. QoS 0 is skipped, to reserve the small capacity for acknowledged
  * messages.
  */
-function keepForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
-  if (!slot.gaps.isBuffering || message.qos === 0 || isRepeated(slot, serial, job)) return;
+function bufferForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
+  if (!slot.gaps.isBuffering || message.qos === 0 || isDuplicate(slot, serial, job)) return;
   slot.gaps.buffer(message, stored);
   changed?.add(slot);
 }
 
-function isRepeated({ journal }: BrokerSlot, serial: Serial, job: Serial | undefined): boolean {
+function isDuplicate({ journal }: BrokerSlot, serial: Serial, job: Serial | undefined): boolean {
   return journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
 }
 
 /** True if the client gets the message from its own node rather than the slot, as a connected client does at QoS 0. */
-function getsFromItsNode({ clients }: BrokerSlot, { clientId }: Session, { qos }: DeliveryTerms): boolean {
+function isDeliveredLocally({ clients }: BrokerSlot, { clientId }: Session, { qos }: DeliveryTerms): boolean {
   return qos === 0 && clients.all.get(clientId)?.record.state === 'connected';
 }

@@ -5,7 +5,7 @@ import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Session } from '../session.js';
 import { memberTerms } from '../shared-group.js';
 import {
-  type Answer,
+  type SlotResponse,
   type ClientCommand,
   type ClientSummary,
   done,
@@ -14,7 +14,7 @@ import {
   type SlotCommand,
 } from './commands.js';
 import { NewSubscribers } from './new-subscribers.js';
-import { keyMarks, type Serial } from './records.js';
+import { keyPrefixes, type Serial } from './records.js';
 import { hasSession, SlotClients } from './slot-clients.js';
 import { delayedKeyPrefix, type Envelope, findEnvelope, SlotDelayed } from './slot-delayed.js';
 import { type Absence, SlotGaps } from './slot-gaps.js';
@@ -68,12 +68,12 @@ export class BrokerSlot {
    */
   *load({ records: all, absence }: SlotStart, isFull: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
     const records = yield* SlotRecords.read(all, isFull);
-    const messages = yield* records.index(keyMarks.message);
+    const messages = yield* records.index(keyPrefixes.message);
     yield* this.journal.load(records);
     yield* this.gaps.load(records, messages);
     yield* this.clients.load(records, messages);
     yield* this.gaps.start({ messages, isFull }, absence);
-    const retained = records.of(keyMarks.retained);
+    const retained = records.of(keyPrefixes.retained);
     yield* this.retained.load(
       retained.filter(([key]) => !key.startsWith(delayedKeyPrefix)),
       isFull,
@@ -112,19 +112,19 @@ export class BrokerSlot {
   }
 
   /** Applies a command from a node. A duplicate gets a response, but is not applied again. */
-  apply(command: SlotCommand, serial: Serial, node: string): Answer {
+  apply(command: SlotCommand, serial: Serial, node: string): SlotResponse {
     const { journal, clients, retained } = this;
     const job = 'job' in command ? command.job : undefined;
-    const isRepeated = journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
+    const isDuplicate = journal.hasSeen(serial) || (job !== undefined && journal.hasSeen(job));
     if (job !== undefined) journal.markSeen(job);
-    if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
-    if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
-    if (command.kind === 'give') return done(this.#giveOnce(command, serial, isRepeated));
-    if (command.kind === 'retain') return done(this.#retain(command, serial, isRepeated));
+    if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isDuplicate);
+    if ('connection' in command) return done(this.#applyClientCommand(command, isDuplicate));
+    if (command.kind === 'give') return done(this.#giveOnce(command, serial, isDuplicate));
+    if (command.kind === 'retain') return done(this.#retain(command, serial, isDuplicate));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
-    if (command.kind === 'kick') return this.#kick(command, isRepeated);
-    const unknown = clients.check(node, command.connections, isRepeated);
+    if (command.kind === 'kick') return this.#kick(command, isDuplicate);
+    const unknown = clients.check(node, command.connections, isDuplicate);
     return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
   }
 
@@ -138,12 +138,12 @@ export class BrokerSlot {
     return record?.isStored !== true && record?.connection.id !== connection.id;
   }
 
-  #applyOfClient(command: ClientCommand, isRepeated: boolean): number {
+  #applyClientCommand(command: ClientCommand, isDuplicate: boolean): number {
     const { clients, journal } = this;
     const client = clients.findConnected(command);
     if (client === undefined) return codes.busy;
-    if (command.kind === 'receive') return this.#receive(client, command, isRepeated);
-    if (isRepeated) return codes.success;
+    if (command.kind === 'receive') return this.#receive(client, command, isDuplicate);
+    if (isDuplicate) return codes.success;
     if (command.kind === 'close') {
       clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
       for (const { text, group } of client.session?.subscriptions.values() ?? []) {
@@ -188,12 +188,12 @@ export class BrokerSlot {
   #receive(
     client: SlotClient,
     { packetId, message }: Extract<ClientCommand, { kind: 'receive' }>,
-    isRepeated: boolean,
+    isDuplicate: boolean,
   ): number {
     const session = this.clients.sessionOf(client);
     const envelope = findEnvelope(message);
     if (envelope !== undefined) return this.#receiveDelayed(session, packetId, envelope);
-    if (isRepeated || session.hasIncoming(packetId)) return codes.success;
+    if (isDuplicate || session.hasIncoming(packetId)) return codes.success;
     if (this.journal.isBusy || !hasCapacityForIncoming(client, session)) {
       // Close the connection, so that a duplicate of this command is refused too.
       this.clients.close(client);
@@ -219,14 +219,14 @@ export class BrokerSlot {
    * Stores a retained or delayed message. Even a full state store accepts the retained message of a job, because no
    * client would resend it.
    */
-  #retain({ message, job }: Extract<SlotCommand, { kind: 'retain' }>, serial: Serial, isRepeated: boolean): number {
+  #retain({ message, job }: Extract<SlotCommand, { kind: 'retain' }>, serial: Serial, isDuplicate: boolean): number {
     const envelope = findEnvelope(message);
     return envelope === undefined
-      ? this.retained.set(message, isRepeated, job === undefined ? serial : undefined)
-      : this.delayed.addOnce(envelope, serial, isRepeated);
+      ? this.retained.set(message, isDuplicate, job === undefined ? serial : undefined)
+      : this.delayed.addOnce(envelope, serial, isDuplicate);
   }
 
-  #giveOnce(command: GiveCommand, serial: Serial, isRepeated: boolean): number {
+  #giveOnce(command: GiveCommand, serial: Serial, isDuplicate: boolean): number {
     const { clientId, terms, job } = command;
     const message = bytesToMessage(command.message, 0);
     if (message === undefined) return codes.unspecified;
@@ -235,7 +235,7 @@ export class BrokerSlot {
     if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms, serial)) {
       return codes.busy;
     }
-    return isRepeated ? codes.success : this.#give(command, message, job ?? serial);
+    return isDuplicate ? codes.success : this.#give(command, message, job ?? serial);
   }
 
   #give({ clientId, message: bytes, terms: given }: GiveCommand, message: Message, serial: Serial): number {
@@ -269,9 +269,9 @@ export class BrokerSlot {
     return codes.success;
   }
 
-  #kick({ clientId, endsSession }: Extract<SlotCommand, { kind: 'kick' }>, isRepeated: boolean): Answer {
+  #kick({ clientId, endsSession }: Extract<SlotCommand, { kind: 'kick' }>, isDuplicate: boolean): SlotResponse {
     const client = this.clients.all.get(clientId);
-    if (isRepeated) return done(codes.success);
+    if (isDuplicate) return done(codes.success);
     if (client === undefined || !hasSession(client.record)) return done(codes.noSubscribers);
     this.clients.disconnect(client, 'kicked');
     if (endsSession) this.clients.end(client);
@@ -311,8 +311,10 @@ function acknowledge(
  * connections.
  */
 function hasCapacityForIncoming({ holding }: SlotClient, session: Session): boolean {
-  return session.incomingCount < fewIncomingMax || holding?.usage.hasCapacityToRetain(holding.payer.owner) !== false;
+  return (
+    session.incomingCount < uncheckedIncomingMax || holding?.usage.hasCapacityToRetain(holding.payer.owner) !== false
+  );
 }
 
 /** Number of unreleased QoS 2 messages that a session may have without a capacity check. */
-const fewIncomingMax = 64;
+const uncheckedIncomingMax = 64;

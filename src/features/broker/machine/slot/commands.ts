@@ -1,7 +1,7 @@
 import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
 
 /** Identifies one connection of a client. */
-export interface OfConnection {
+export interface ConnectionRef {
   readonly clientId: string;
   readonly connection: string;
 }
@@ -23,10 +23,10 @@ export interface OpenCommand {
  * connection on another node. The mark is part of the id because earlier releases cannot read a new field. Their slots
  * take that connection over immediately.
  */
-export const tentativeMark = '_';
+export const tentativeSuffix = '_';
 
 /** A command of a connected client. `receive` and `release` are its PUBLISH at QoS 2 and its PUBREL. */
-export type ClientCommand = OfConnection &
+export type ClientCommand = ConnectionRef &
   (
     | { readonly kind: 'close'; readonly expiryMs: number; readonly keepsWill: boolean }
     | { readonly kind: 'subscribe'; readonly subscription: PlainSubscription }
@@ -66,7 +66,7 @@ export type SlotCommand =
   | GiveCommand
   | ({ readonly kind: 'retain' } & CarriedMessage)
   | { readonly kind: 'read'; readonly filter: string; readonly after: string }
-  | { readonly kind: 'check'; readonly connections: readonly OfConnection[] }
+  | { readonly kind: 'check'; readonly connections: readonly ConnectionRef[] }
   | { readonly kind: 'list'; readonly clientId: string | undefined }
   | { readonly kind: 'kick'; readonly clientId: string; readonly endsSession: boolean };
 
@@ -125,7 +125,7 @@ export interface ClientReport {
 /**
  * The response to a command. `done` has an MQTT reason code, and the slot's route if some broker may not know it yet.
  */
-export type Answer =
+export type SlotResponse =
   | { readonly kind: 'done'; readonly code: number; readonly route?: SlotRoute | undefined }
   | {
       readonly kind: 'opened';
@@ -251,10 +251,10 @@ export type PeerRequest =
  */
 export interface PeerReply {
   readonly confirmed: readonly number[];
-  readonly answers: readonly Answer[];
+  readonly answers: readonly SlotResponse[];
 }
 
 /** Creates a response with a reason code. */
-export function done(code: number): Answer {
+export function done(code: number): SlotResponse {
   return { kind: 'done', code };
 }

@@ -21,13 +21,13 @@ export function cover(filters: readonly string[], filter: string): readonly stri
 function covers(wide: string, filter: string): boolean {
   let at = 0;
   for (let index = 0; index < wide.length; index += 1) {
-    const sign = wide[index];
-    if (sign === '#') return true;
-    if (sign === '+' && filter[at] !== '#') {
+    const char = wide[index];
+    if (char === '#') return true;
+    if (char === '+' && filter[at] !== '#') {
       const end = filter.indexOf('/', at);
       at = end < 0 ? filter.length : end;
-    } else if (sign === filter[at]) at += 1;
-    else return at === filter.length && sign === '/' && wide[index + 1] === '#';
+    } else if (char === filter[at]) at += 1;
+    else return at === filter.length && char === '/' && wide[index + 1] === '#';
   }
   return at === filter.length;
 }

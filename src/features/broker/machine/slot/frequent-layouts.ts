@@ -2,7 +2,7 @@
  * Hand-written layouts for what brokers send for each message of a stored session. They access fields by name, which
  * avoids the loop and the dynamic property lookup of the generic layouts.
  */
-import type { Answer, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.js';
+import type { SlotResponse, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.js';
 import { bytes, flag, type Layout, oneOf, text } from './layout.js';
 import { serialLayout, termsLayout } from './records.js';
 
@@ -66,7 +66,7 @@ export const sendLayout: Layout<SendNotice> = {
 };
 
 /** The response `done`. */
-export function createDoneLayout(routeLayout: Layout<SlotRoute>): Layout<Extract<Answer, { kind: 'done' }>> {
+export function createDoneLayout(routeLayout: Layout<SlotRoute>): Layout<Extract<SlotResponse, { kind: 'done' }>> {
   return {
     write: (writer, { code, route }) => {
       writer.varint(code);

@@ -10,7 +10,7 @@ export interface Layout<T> {
 }
 
 /** A non-negative integer. */
-export const whole: Layout<number> = {
+export const uint: Layout<number> = {
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),
 };
@@ -101,9 +101,9 @@ export function kinds<T extends { readonly kind: string }>(layouts: {
   const unknown = anyFields<T>([]);
   return {
     write: (writer, value) => {
-      const place = names.indexOf(value.kind);
-      writer.u8(place);
-      all[place]?.write(writer, value);
+      const index = names.indexOf(value.kind);
+      writer.u8(index);
+      all[index]?.write(writer, value);
     },
     read: (reader) => {
       const layout = all[reader.u8()];

@@ -24,7 +24,7 @@ export class NewSubscribers {
   }
 
   sweep(now: number): void {
-    for (const [clientId, { at }] of this.#all) if (now - at >= newMs) this.#all.delete(clientId);
+    for (const [clientId, { at }] of this.#all) if (now - at >= trackingMs) this.#all.delete(clientId);
   }
 }
 
@@ -34,4 +34,4 @@ export class NewSubscribers {
  */
 const topicsMax = 1000;
 /** How long a session is tracked after it has subscribed. */
-const newMs = 60_000;
+const trackingMs = 60_000;

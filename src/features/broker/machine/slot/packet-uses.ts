@@ -1,6 +1,6 @@
 import type { Sliced } from '../../../../base/time/slices.js';
 import { encode } from './layout.js';
-import { keyMarks, type PacketUses, recordLayouts } from './records.js';
+import { keyPrefixes, type PacketUses, recordLayouts } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
 import type { SlotRecords } from './slot-records.js';
 
@@ -40,7 +40,7 @@ export class SlotPacketUses {
   load(records: SlotRecords, isStored: (clientId: string) => boolean): Sliced<void> {
     return this.#journal.read(records, 'uses', recordLayouts.uses, (uses, clientId) => {
       if (isStored(clientId)) this.#all.set(clientId, uses);
-      else this.#journal.write(keyMarks.uses + clientId, undefined);
+      else this.#journal.write(keyPrefixes.uses + clientId, undefined);
     });
   }
 
@@ -60,11 +60,11 @@ export class SlotPacketUses {
   }
 
   end(clientId: string): void {
-    if (this.#all.delete(clientId)) this.#journal.write(keyMarks.uses + clientId, undefined);
+    if (this.#all.delete(clientId)) this.#journal.write(keyPrefixes.uses + clientId, undefined);
   }
 
   #save(clientId: string, uses: PacketUses): void {
     this.#all.set(clientId, uses);
-    this.#journal.write(keyMarks.uses + clientId, encode(recordLayouts.uses, uses));
+    this.#journal.write(keyPrefixes.uses + clientId, encode(recordLayouts.uses, uses));
   }
 }

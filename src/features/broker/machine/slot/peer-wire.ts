@@ -1,10 +1,10 @@
 import type {
-  Answer,
+  SlotResponse,
   ClientReport,
   ClientSummary,
   Command,
   Notice,
-  OfConnection,
+  ConnectionRef,
   PeerReply,
   PeerRequest,
   SharedMember,
@@ -17,7 +17,7 @@ import {
   publishLayout,
   sendLayout,
 } from './frequent-layouts.js';
-import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, whole } from './layout.js';
+import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, uint } from './layout.js';
 import {
   connectionLayout,
   type PacketUses,
@@ -33,11 +33,11 @@ const carried = { message: bytes, job: optional(serialLayout) };
 const member = fields<SharedMember>({
   ...ofConnection,
   node: optional(text),
-  connectedAt: whole,
+  connectedAt: uint,
   isStored: flag,
   subscription: subscriptionLayout,
 });
-const route = fields<SlotRoute>({ slot: whole, stamp: whole, filters: list(text), members: list(member) });
+const route = fields<SlotRoute>({ slot: uint, stamp: uint, filters: list(text), members: list(member) });
 const clients = list(
   fields<ClientSummary>({
     clientId: text,
@@ -45,8 +45,8 @@ const clients = list(
     isConnected: flag,
     isStored: flag,
     subscriptions: list(text),
-    queued: whole,
-    inFlight: whole,
+    queued: uint,
+    inFlight: uint,
   }),
 );
 
@@ -56,21 +56,21 @@ const command = kinds<Command>({
     connection: connectionLayout,
     account: optional(text),
     start: oneOf('clean', 'resume', 'again'),
-    expiryMs: whole,
+    expiryMs: uint,
     will: optional(willLayout),
   },
-  close: { ...ofConnection, expiryMs: whole, keepsWill: flag },
+  close: { ...ofConnection, expiryMs: uint, keepsWill: flag },
   subscribe: { ...ofConnection, subscription: subscriptionLayout },
   unsubscribe: { ...ofConnection, text },
   acknowledge: acknowledgeLayout,
-  receive: { ...ofConnection, packetId: whole, message: bytes },
-  release: { ...ofConnection, packetId: whole },
+  receive: { ...ofConnection, packetId: uint, message: bytes },
+  release: { ...ofConnection, packetId: uint },
   publish: publishLayout,
   give: { ...carried, clientId: text, terms },
   retain: carried,
   probe: { filter: text },
   read: { filter: text, after: text },
-  check: { connections: list(fields<OfConnection>(ofConnection)) },
+  check: { connections: list(fields<ConnectionRef>(ofConnection)) },
   list: { clientId: optional(text) },
   kick: { clientId: text, endsSession: flag },
 });
@@ -79,36 +79,36 @@ const command = kinds<Command>({
  * The wire form of an `opened` response with `uses`. It is a separate kind, so that earlier releases can still read
  * `opened`.
  */
-type Counted = Omit<Extract<Answer, { kind: 'opened' }>, 'kind'> & {
+type Counted = Omit<Extract<SlotResponse, { kind: 'opened' }>, 'kind'> & {
   readonly kind: 'counted';
   readonly uses: PacketUses;
 };
 
 const opened = { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
-const sentAnswer = kinds<Answer | Counted>({
+const wireResponse = kinds<SlotResponse | Counted>({
   done: createDoneLayout(route),
   opened: { ...opened, uses: { write: () => undefined, read: () => undefined } },
   page: { messages: list(bytes), next: optional(text) },
-  slots: { slots: list(whole) },
+  slots: { slots: list(uint) },
   checked: { route, isInformed: flag, unknown: list(text) },
   clients: { clients },
   sessions: { clients, next: optional(text) },
   reports: {
-    reports: list(fields<ClientReport>({ kind: text, count: whole, lastAt: whole, why: text, topic: optional(text) })),
+    reports: list(fields<ClientReport>({ kind: text, count: uint, lastAt: uint, why: text, topic: optional(text) })),
   },
   counted: { ...opened, uses: recordLayouts.uses },
 });
 
-const answer: Layout<Answer> = {
+const response: Layout<SlotResponse> = {
   write: (writer, value) => {
     const uses = value.kind === 'opened' ? value.uses : undefined;
-    sentAnswer.write(
+    wireResponse.write(
       writer,
       value.kind === 'opened' && uses !== undefined ? { ...value, kind: 'counted', uses } : value,
     );
   },
   read: (reader) => {
-    const value = sentAnswer.read(reader);
+    const value = wireResponse.read(reader);
     return value.kind === 'counted' ? { ...value, kind: 'opened' } : value;
   },
 };
@@ -118,7 +118,7 @@ const notice = kinds<Notice>({
   direct: { connection: text, terms, message: bytes, tried: list(text) },
   disconnect: { connection: text, why: oneOf('taken-over', 'kicked', 'lost') },
   route: { route },
-  moved: { slot: whole },
+  moved: { slot: uint },
 });
 
 /** The encoding of a request between brokers. */
@@ -126,13 +126,13 @@ export const requestLayout: Layout<PeerRequest> = shortLived(
   kinds<PeerRequest>({
     commands: {
       source: text,
-      slots: list(whole),
+      slots: list(uint),
       commands: list(createNumberedLayout(command)),
     },
-    notices: { source: text, number: whole, notices: list(notice) },
+    notices: { source: text, number: uint, notices: list(notice) },
     describe: { clients },
     wills: { clientIds: list(text) },
-    retained: { slots: list(whole) },
+    retained: { slots: list(uint) },
     receipts: { clientIds: list(text) },
     sessions: { after: text },
     messages: { filter: text, after: text },
@@ -144,5 +144,5 @@ export const requestLayout: Layout<PeerRequest> = shortLived(
 
 /** The encoding of a reply between brokers. */
 export const replyLayout: Layout<PeerReply> = shortLived(
-  fields<PeerReply>({ confirmed: list(whole), answers: list(answer) }),
+  fields<PeerReply>({ confirmed: list(uint), answers: list(response) }),
 );

@@ -1,6 +1,6 @@
 import { type ByteReader, type ByteWriter, sameBytes } from '../../../../base/bytes.js';
 import type { RecordSide } from '../../../../state/placement/api.js';
-import type { DeliveryWishes } from '../delivery.js';
+import type { DeliveryOptions } from '../delivery.js';
 import type { Qos } from '../../../../io/mqtt/machine/packets.js';
 import type { Subscription } from '../session.js';
 import {
@@ -18,12 +18,12 @@ import {
   shortLived,
   text,
   view,
-  whole,
+  uint,
 } from './layout.js';
 import { bytesToMessage, qosLayout } from './stored-message.js';
 
 /** The first character of the key of each kind of record in a slot. All times in records are wall times. */
-export const keyMarks = {
+export const keyPrefixes = {
   client: 'c',
   subscription: 's',
   delivery: 'd',
@@ -81,18 +81,18 @@ export type PlainSubscription = Omit<Subscription, 'mayRead'>;
  * The client that a record belongs to. It includes the account, because after a partition two users may have had the
  * same client id.
  */
-export interface OfClient {
+export interface ClientRef {
   readonly clientId: string;
   readonly account: string | undefined;
 }
 
 /** The QoS and options with which a client receives a message. */
-export interface DeliveryTerms extends DeliveryWishes {
+export interface DeliveryTerms extends DeliveryOptions {
   readonly qos: Qos;
 }
 
 /** One message for one session. */
-export interface DeliveryRecord extends OfClient, DeliveryTerms {
+export interface DeliveryRecord extends ClientRef, DeliveryTerms {
   readonly messageId: string;
   readonly place: number;
   readonly packetId: number;
@@ -137,7 +137,7 @@ export interface GapRecord {
 }
 
 /** A message that is buffered for the missing sessions of a gap. */
-export interface KeptRecord {
+export interface BufferedRecord {
   readonly place: number;
   /** The client id, if it is a message for one client. */
   readonly recipient: string | undefined;
@@ -156,14 +156,14 @@ export interface PacketUses {
 export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecord>({
   id: text,
   node: text,
-  at: whole,
+  at: uint,
   user: optional(text),
   remote: text,
-  level: whole,
-  receiveMax: whole,
+  level: uint,
+  receiveMax: uint,
 });
 
-export const willLayout: Layout<WillRecord> = fields<WillRecord>({ message: bytes, delayMs: whole });
+export const willLayout: Layout<WillRecord> = fields<WillRecord>({ message: bytes, delayMs: uint });
 
 export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscription>({
   text,
@@ -172,10 +172,10 @@ export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscri
   qos: qosLayout,
   noLocal: flag,
   retainAsPublished: flag,
-  id: optional(whole),
+  id: optional(uint),
 });
 
-const idsLayout = list(whole);
+const idsLayout = list(uint);
 
 export const termsLayout: Layout<DeliveryTerms> = {
   write: (writer, { qos, retain, subscriptionIds, shared }) => {
@@ -241,14 +241,14 @@ function readOptionalText(reader: ByteReader): string | undefined {
   return reader.u8() === 0 ? undefined : text.read(reader);
 }
 
-export const serialLayout: Layout<Serial> = fields<Serial>({ source: text, number: whole });
+export const serialLayout: Layout<Serial> = fields<Serial>({ source: text, number: uint });
 
-const ofClient: FieldLayouts<OfClient> = { clientId: text, account: optional(text) };
+const clientRefLayouts: FieldLayouts<ClientRef> = { clientId: text, account: optional(text) };
 
 /** The layout of the value of each kind of record. That of messages is in `stored-message.ts`. */
 export const recordLayouts: FieldLayouts<{
   client: ClientRecord;
-  subscription: OfClient & { readonly at: number; readonly subscription: PlainSubscription };
+  subscription: ClientRef & { readonly at: number; readonly subscription: PlainSubscription };
   delivery: DeliveryRecord;
   incoming: { readonly connection: string; readonly packetIds: readonly number[] };
   retained: { readonly at: number; readonly message: Uint8Array };
@@ -256,27 +256,27 @@ export const recordLayouts: FieldLayouts<{
   progress: ProgressRecord;
   stamp: number;
   gap: GapRecord;
-  kept: KeptRecord;
+  kept: BufferedRecord;
   known: boolean;
   uses: PacketUses;
 }> = {
   client: fields<ClientRecord>({
     connection: connectionLayout,
     state: oneOf('connected', 'away', 'lost'),
-    leftAt: whole,
+    leftAt: uint,
     account: optional(text),
     isStored: flag,
     isPresent: flag,
-    expiryMs: whole,
+    expiryMs: uint,
     will: optional(willLayout),
   }),
-  subscription: fields({ at: whole, ...ofClient, subscription: subscriptionLayout }),
+  subscription: fields({ at: uint, ...clientRefLayouts, subscription: subscriptionLayout }),
   delivery: shortLived(deliveryLayout),
-  incoming: fields({ connection: text, packetIds: list(whole) }),
-  retained: fields({ at: whole, message: view }),
+  incoming: fields({ connection: text, packetIds: list(uint) }),
+  retained: fields({ at: uint, message: view }),
   job: fields<JobRecord>({
     serial: serialLayout,
-    place: whole,
+    place: uint,
     job: kinds<Job>({
       publish: { message: view, willId: optional(text) },
       share: { message: view, clientId: text, shared: text },
@@ -284,11 +284,11 @@ export const recordLayouts: FieldLayouts<{
     }),
   }),
   progress: shortLived(progressLayout),
-  stamp: shortLived(whole),
-  gap: fields<GapRecord>({ nodes: list(text), since: whole, waitsUntil: whole, isFull: flag }),
-  kept: fields<KeptRecord>({ place: whole, recipient: optional(text), groups: list(text) }),
+  stamp: shortLived(uint),
+  gap: fields<GapRecord>({ nodes: list(text), since: uint, waitsUntil: uint, isFull: flag }),
+  kept: fields<BufferedRecord>({ place: uint, recipient: optional(text), groups: list(text) }),
   known: flag,
-  uses: fields<PacketUses>({ session: text, counts: list(whole) }),
+  uses: fields<PacketUses>({ session: text, counts: list(uint) }),
 };
 
 /**
@@ -299,8 +299,8 @@ export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
   // A retained message does not depend on earlier ones. So the later one wins even if its side is partial, as it would
   // on a single broker.
-  if (key.startsWith(keyMarks.retained) && !haveSamePayload(values)) dropped?.();
-  return (key.startsWith(keyMarks.client) ? findLostClient(values) : undefined) ?? values[0];
+  if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) dropped?.();
+  return (key.startsWith(keyPrefixes.client) ? findLostClient(values) : undefined) ?? values[0];
 }
 
 /**
@@ -309,21 +309,25 @@ export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?
  * begins with the winning record.
  */
 function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
-  const [kept, ...others] = values.map((value) => decode(recordLayouts.client, value));
-  if (kept?.state !== 'connected' || kept.will === undefined) return undefined;
+  const [winner, ...others] = values.map((value) => decode(recordLayouts.client, value));
+  if (winner?.state !== 'connected' || winner.will === undefined) return undefined;
   const lost = others.find((other) => other?.state === 'lost' && other.will === undefined);
   // Marking it as lost must not make a stored session expire. It must last as long as the session on the other side,
   // which still exists.
-  if (lost === undefined || (kept.isStored && (!lost.isStored || kept.expiryMs < lost.expiryMs))) return undefined;
-  return encode(recordLayouts.client, { ...kept, state: 'lost', leftAt: Math.max(lost.leftAt, kept.connection.at) });
+  if (lost === undefined || (winner.isStored && (!lost.isStored || winner.expiryMs < lost.expiryMs))) return undefined;
+  return encode(recordLayouts.client, {
+    ...winner,
+    state: 'lost',
+    leftAt: Math.max(lost.leftAt, winner.connection.at),
+  });
 }
 
 function haveSamePayload(values: readonly Uint8Array[]): boolean {
-  const [kept, ...others] = values.map((value) => {
+  const [winner, ...others] = values.map((value) => {
     const record = decode(recordLayouts.retained, value);
     return (record && bytesToMessage(record.message, 0)?.payload) ?? value;
   });
-  return kept === undefined || others.every((payload) => sameBytes(payload, kept));
+  return winner === undefined || others.every((payload) => sameBytes(payload, winner));
 }
 
 function rank(key: string, value: Uint8Array): number {
@@ -333,12 +337,12 @@ function rank(key: string, value: Uint8Array): number {
 /** Ranks the versions of a record, by the first character of its key. The highest rank wins a merge. */
 const findRank: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
   // The later connection wins. For the same connection, an ended state wins over `connected`.
-  [keyMarks.client]: (value) => {
+  [keyPrefixes.client]: (value) => {
     const record = decode(recordLayouts.client, value);
     return record && record.connection.at * 4 + ['connected', 'lost', 'away'].indexOf(record.state);
   },
-  [keyMarks.subscription]: (value) => decode(recordLayouts.subscription, value)?.at,
-  [keyMarks.retained]: (value) => decode(recordLayouts.retained, value)?.at,
-  [keyMarks.progress]: (value) => decode(recordLayouts.progress, value)?.number,
-  [keyMarks.stamp]: (value) => decode(recordLayouts.stamp, value),
+  [keyPrefixes.subscription]: (value) => decode(recordLayouts.subscription, value)?.at,
+  [keyPrefixes.retained]: (value) => decode(recordLayouts.retained, value)?.at,
+  [keyPrefixes.progress]: (value) => decode(recordLayouts.progress, value)?.number,
+  [keyPrefixes.stamp]: (value) => decode(recordLayouts.stamp, value),
 };

@@ -2,10 +2,10 @@ import type { Sliced } from '../../../../base/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
-import { type Answer, done, type OfConnection, type OpenCommand, tentativeMark } from './commands.js';
+import { type SlotResponse, done, type ConnectionRef, type OpenCommand, tentativeSuffix } from './commands.js';
 import { encode } from './layout.js';
 import { SlotPacketUses } from './packet-uses.js';
-import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.js';
+import { type ClientRecord, type Job, keyPrefixes, recordLayouts } from './records.js';
 import { findRetainer } from './retained-charges.js';
 import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
@@ -26,7 +26,7 @@ import type { SlotUsage } from './slot-host.js';
  * - `lost`, if its node is gone or no longer lists the connection.
  *
  * In `away` and `lost`, the will is published after its delay, or when the session ends. A clean session ends with its
- * connection, but the record of a lost one remains for `lostMs`.
+ * connection, but the record of a lost one remains for `lostRetentionMs`.
  *
  * Invariants:
  * - A client id has at most one connection. `open` ends the previous one first.
@@ -42,7 +42,7 @@ export class SlotClients {
   /** The connected clients of each node. */
   readonly #byNode = new Map<string, Set<SlotClient>>();
   /** Sessions that have unsubscribed from a shared subscription during their current connection. */
-  readonly #leavers = new WeakSet<Session>();
+  readonly #leftGroup = new WeakSet<Session>();
   /** No will is due and no session ends before this time. */
   #dueAt = Number.POSITIVE_INFINITY;
 
@@ -75,11 +75,11 @@ export class SlotClients {
       const isShared = found.subscription.group !== undefined && client?.record.state === 'connected';
       if (client !== undefined && (client.record.isStored || isShared)) {
         this.subscriptions.restore(client, this.sessionOf(client), found.subscription);
-      } else journal.write(keyMarks.subscription + key, undefined);
+      } else journal.write(keyPrefixes.subscription + key, undefined);
     });
     yield* this.queues.load(records, messages);
     yield* this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
-    if (!records.hasOnly(keyMarks.retained)) this.subscriptions.renewRoute();
+    if (!records.hasOnly(keyPrefixes.retained)) this.subscriptions.renewRoute();
     for (const { job } of journal.waitingJobs) {
       this.#checkWill(job);
       if (records.isFull()) yield;
@@ -109,7 +109,7 @@ export class SlotClients {
   }
 
   /** Returns the client, if the given connection is its current one. */
-  findConnected({ clientId, connection }: OfConnection): SlotClient | undefined {
+  findConnected({ clientId, connection }: ConnectionRef): SlotClient | undefined {
     const client = this.all.get(clientId);
     return client?.record.state === 'connected' && client.record.connection.id === connection ? client : undefined;
   }
@@ -118,8 +118,8 @@ export class SlotClients {
     return (client.session ??= new Session(client.clientId, this.queues, this.#journal.host.limits, client.holding));
   }
 
-  open(command: OpenCommand, isRepeated: boolean): Answer {
-    const code = isRepeated ? codes.unavailable : (this.#findRefusal(command) ?? this.#findRival(command));
+  open(command: OpenCommand, isDuplicate: boolean): SlotResponse {
+    const code = isDuplicate ? codes.unavailable : (this.#findRefusal(command) ?? this.#checkTentativeOpen(command));
     if (code === undefined) this.#open(command);
     const client = this.findConnected({ clientId: command.clientId, connection: command.connection.id });
     if (client === undefined) return done(code ?? codes.unavailable);
@@ -156,7 +156,7 @@ export class SlotClients {
     client.holding?.close();
     this.all.delete(client.clientId);
     this.uses.end(client.clientId);
-    this.#journal.write(keyMarks.client + client.clientId, undefined);
+    this.#journal.write(keyPrefixes.client + client.clientId, undefined);
   }
 
   /** Ends the connection and the session, and publishes no will. */
@@ -174,11 +174,11 @@ export class SlotClients {
    * Reconciles the records with the connections that a node reports. Returns the connections whose client id is
    * unknown.
    */
-  check(node: string, connections: readonly OfConnection[], isRepeated: boolean): readonly string[] {
+  check(node: string, connections: readonly ConnectionRef[], isDuplicate: boolean): readonly string[] {
     const listed = new Set(connections.map(({ connection }) => connection));
     for (const client of this.#byNode.get(node) ?? []) {
       // The list in a duplicate command is older than the records, so it disconnects nobody.
-      if (isRepeated || listed.has(client.record.connection.id)) this.queues.attach(client);
+      if (isDuplicate || listed.has(client.record.connection.id)) this.queues.attach(client);
       else this.disconnect(client, 'lost');
     }
     const unknown: string[] = [];
@@ -215,7 +215,7 @@ export class SlotClients {
   }
 
   unsubscribe(client: SlotClient, session: Session, text: string): void {
-    if (session.subscriptions.get(text)?.group !== undefined) this.#leavers.add(session);
+    if (session.subscriptions.get(text)?.group !== undefined) this.#leftGroup.add(session);
     this.subscriptions.delete(client, text);
   }
 
@@ -224,7 +224,7 @@ export class SlotClients {
    * members, because it may no longer be allowed to read them.
    */
   handOverLeft({ clientId, session }: SlotClient): void {
-    if (session === undefined || !this.#leavers.delete(session)) return;
+    if (session === undefined || !this.#leftGroup.delete(session)) return;
     const { host } = this.#journal;
     this.#shareAll(session, (text) => !session.subscriptions.has(text) && host.hasMember(text, clientId));
   }
@@ -240,8 +240,8 @@ export class SlotClients {
     }
   }
 
-  #shareAll(session: Session, isMeant: (shared: string) => boolean): void {
-    for (const { message, shared = '' } of session.takeShared(isMeant)) this.share(shared, message, session.clientId);
+  #shareAll(session: Session, matches: (shared: string) => boolean): void {
+    for (const { message, shared = '' } of session.takeShared(matches)) this.share(shared, message, session.clientId);
   }
 
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
@@ -263,9 +263,9 @@ export class SlotClients {
    * Refuses a tentative `open` if the client is connected to a live broker. The client may have abandoned this attempt
    * long ago, and the recorded connection may be its next one.
    */
-  #findRival({ clientId, connection: { id } }: OpenCommand): number | undefined {
+  #checkTentativeOpen({ clientId, connection: { id } }: OpenCommand): number | undefined {
     const record = this.all.get(clientId)?.record;
-    if (record?.state !== 'connected' || !id.endsWith(tentativeMark)) return undefined;
+    if (record?.state !== 'connected' || !id.endsWith(tentativeSuffix)) return undefined;
     return this.#journal.host.isBroker(record.connection.node) ? codes.takenOver : undefined;
   }
 
@@ -277,8 +277,8 @@ export class SlotClients {
       this.disconnect(earlier, 'taken-over');
       if (start === 'clean' || !earlier.record.isStored) this.end(earlier);
     }
-    const kept = this.all.get(clientId);
-    const isPresent = kept !== undefined;
+    const resumed = this.all.get(clientId);
+    const isPresent = resumed !== undefined;
     const isStored = isPresent || expiryMs > 0;
     const record: ClientRecord = {
       connection: { ...connection, at },
@@ -290,7 +290,7 @@ export class SlotClients {
       expiryMs,
       will,
     };
-    const client = kept ?? this.#add(clientId, record);
+    const client = resumed ?? this.#add(clientId, record);
     this.#update(client, record);
     // A connection that is registered again already has its CONNACK, so it waits for no will.
     if (start !== 'again') this.#journal.awaitWills(clientId, record.connection);
@@ -305,7 +305,7 @@ export class SlotClients {
     if (state === 'connected') return;
     if (will !== undefined && now >= leftAt + will.delayMs) this.#publishWill(client);
     if (!isStored) this.#clear(client);
-    if (!this.#journal.isOver(leftAt, endOf(client.record))) this.#plan(client.record);
+    if (!this.#journal.isOver(leftAt, expiryTimeOf(client.record))) this.#scheduleDeadline(client.record);
     else {
       const { sentCount = 0, queuedCount = 0 } = client.session ?? {};
       if (expiryMs > 0) host.onExpired(client.clientId, expiryMs, sentCount + queuedCount);
@@ -351,7 +351,7 @@ export class SlotClients {
     if (record.isStored) this.sessionOf(client);
     this.all.set(clientId, client);
     this.#count(client, 1);
-    if (record.state !== 'connected') this.#plan(record);
+    if (record.state !== 'connected') this.#scheduleDeadline(record);
     return client;
   }
 
@@ -359,14 +359,14 @@ export class SlotClients {
     this.#count(client, -1);
     client.record = { ...client.record, ...changes };
     this.#count(client, 1);
-    this.#journal.write(keyMarks.client + client.clientId, encode(recordLayouts.client, client.record));
+    this.#journal.write(keyPrefixes.client + client.clientId, encode(recordLayouts.client, client.record));
   }
 
   /** Lowers `#dueAt` to the next deadline of a disconnected client. */
-  #plan(record: ClientRecord): void {
+  #scheduleDeadline(record: ClientRecord): void {
     this.#dueAt = Math.min(
       this.#dueAt,
-      endOf(record),
+      expiryTimeOf(record),
       record.leftAt + (record.will?.delayMs ?? Number.POSITIVE_INFINITY),
     );
   }
@@ -411,9 +411,9 @@ export function hasSession({ isStored, state }: ClientRecord): boolean {
   return isStored || state === 'connected';
 }
 
-function endOf({ isStored, state, leftAt, expiryMs }: ClientRecord): number {
-  return leftAt + (!isStored && state === 'lost' ? lostMs : expiryMs);
+function expiryTimeOf({ isStored, state, leftAt, expiryMs }: ClientRecord): number {
+  return leftAt + (!isStored && state === 'lost' ? lostRetentionMs : expiryMs);
 }
 
 /** How long a lost connection is remembered, so that it can be ended when a partition heals. */
-const lostMs = 86_400_000;
+const lostRetentionMs = 86_400_000;

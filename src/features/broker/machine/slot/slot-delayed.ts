@@ -6,7 +6,7 @@ import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { decode, encode } from './layout.js';
-import { keyMarks, recordLayouts, type Serial } from './records.js';
+import { keyPrefixes, recordLayouts, type Serial } from './records.js';
 import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { recordSteps } from './slot-records.js';
@@ -16,7 +16,7 @@ import { bytesToMessage } from './stored-message.js';
 const envelopePrefix = '$SYS/delayed#/';
 
 /** Key prefix of the records of delayed messages. */
-export const delayedKeyPrefix: string = keyMarks.retained + envelopePrefix;
+export const delayedKeyPrefix: string = keyPrefixes.retained + envelopePrefix;
 
 /**
  * Wraps a delayed message in a retained message, the envelope, which a broker of an earlier release can accept and
@@ -91,11 +91,11 @@ export class SlotDelayed {
    * last refusal of each source, and accepts a message again if it may have been refused: a duplicate is better than a
    * loss.
    */
-  addOnce(envelope: Envelope, { source, number }: Serial, isRepeated: boolean): number {
+  addOnce(envelope: Envelope, { source, number }: Serial, isDuplicate: boolean): number {
     const journal = this.#journal;
     const refusal = { source: `${source} refused`, number };
-    const isDue = keyToTime(keyMarks.retained + envelope.topic) <= journal.now;
-    if (isRepeated && isDue && !journal.hasSeen(refusal)) return codes.success;
+    const isDue = keyToTime(keyPrefixes.retained + envelope.topic) <= journal.now;
+    if (isDuplicate && isDue && !journal.hasSeen(refusal)) return codes.success;
     const code = this.add(envelope);
     if (code !== codes.success) journal.markSeen(refusal);
     return code;
@@ -104,7 +104,7 @@ export class SlotDelayed {
   /** Stores an envelope, unless it is already stored. Returns a reason code. */
   add({ topic, payload, retainer, bytes }: Envelope): number {
     const { host, now } = this.#journal;
-    const key = keyMarks.retained + topic;
+    const key = keyPrefixes.retained + topic;
     if (this.#records.get(key) !== undefined) return codes.success;
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
     const { counters, limits } = host;

@@ -6,7 +6,7 @@ import type { Session, Subscription } from '../session.js';
 import { memberTerms } from '../shared-group.js';
 import { findTerms } from './find-terms.js';
 import { encode } from './layout.js';
-import { type GapRecord, type KeptRecord, keyMarks, recordLayouts } from './records.js';
+import { type GapRecord, type BufferedRecord, keyPrefixes, recordLayouts } from './records.js';
 import type { SlotClients } from './slot-clients.js';
 import { serialToText, type SlotJournal } from './slot-journal.js';
 import { recordSteps, type SlotRecords } from './slot-records.js';
@@ -28,7 +28,7 @@ interface Gap {
   readonly id: string;
   record: GapRecord;
   /** The buffered messages by id, oldest first. */
-  readonly kept: Map<string, KeptRecord>;
+  readonly kept: Map<string, BufferedRecord>;
   /** The subscriptions that receive their messages directly, by `subscriptionKey`. */
   readonly known: Set<string>;
 }
@@ -91,12 +91,12 @@ export class SlotGaps {
    * could be the first of a new cluster.
    */
   get holdsClients(): boolean {
-    return this.state === 'waiting' && this.nodes.some((node) => node !== unmet);
+    return this.state === 'waiting' && this.nodes.some((node) => node !== unknownSeeds);
   }
 
   /** True if publishers must wait, because the buffer is at its limit. */
   get isCrowded(): boolean {
-    return this.state === 'waiting' && this.#hasKept(1);
+    return this.state === 'waiting' && this.#isAtLimit(1);
   }
 
   /** Loads the records of the gaps. This MUST run before the queues are loaded, which removes unreferenced messages. */
@@ -106,15 +106,15 @@ export class SlotGaps {
     yield* journal.readInOrder(records, 'kept', recordLayouts.kept, (record, key) => {
       const [gap, id] = this.#split(key);
       const bytes = messages.get(id);
-      if (gap === undefined || bytes === undefined) journal.write(keyMarks.kept + key, undefined);
+      if (gap === undefined || bytes === undefined) journal.write(keyPrefixes.kept + key, undefined);
       else {
         this.#clients.queues.restoreHold(id);
-        this.#note(gap, { id, bytes }, record);
+        this.#track(gap, { id, bytes }, record);
       }
     });
     yield* journal.read(records, 'known', recordLayouts.known, (_known, key) => {
       const [gap, subscription] = this.#split(key);
-      if (gap === undefined) journal.write(keyMarks.known + key, undefined);
+      if (gap === undefined) journal.write(keyPrefixes.known + key, undefined);
       else gap.known.add(subscription);
     });
   }
@@ -140,7 +140,7 @@ export class SlotGaps {
   onSubscribed(clientId: string, text: string): void {
     const key = subscriptionKey(clientId, text);
     for (const { id, known } of this.#gaps.values()) {
-      if (!known.has(key)) this.#journal.write(`${keyMarks.known}${id}\0${key}`, encode(recordLayouts.known, true));
+      if (!known.has(key)) this.#journal.write(`${keyPrefixes.known}${id}\0${key}`, encode(recordLayouts.known, true));
       known.add(key);
     }
   }
@@ -150,7 +150,7 @@ export class SlotGaps {
     const journal = this.#journal;
     const gap = this.#current;
     if (gap === undefined || !this.isBuffering || gap.kept.has(stored.id)) return;
-    if (this.#hasKept(this.state === 'waiting' ? overdraft : 1)) {
+    if (this.#isAtLimit(this.state === 'waiting' ? overdraftFactor : 1)) {
       if (!gap.record.isFull) this.#save(gap, { isFull: true });
       this.tick();
       return;
@@ -158,8 +158,8 @@ export class SlotGaps {
     const groups = recipient === undefined ? journal.host.findGroups(topic) : [];
     const record = { place: journal.nextStamp(), recipient, groups };
     this.#clients.queues.hold(stored);
-    this.#note(gap, stored, record);
-    journal.write(keptKey(gap, stored.id), encode(recordLayouts.kept, record));
+    this.#track(gap, stored, record);
+    journal.write(bufferedKey(gap, stored.id), encode(recordLayouts.kept, record));
   }
 
   /** Updates the state from the time and from the nodes that have returned. */
@@ -172,12 +172,12 @@ export class SlotGaps {
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
     const backMs = Math.min(ageMs, ...presentMs);
-    const lacksReplicas = host.mayMissAllReplicas(presentMs.filter((ms) => ms < mergedMs).length);
+    const mayMissReplicas = host.mayMissAllReplicas(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
     if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
-    else if (lacksReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
+    else if (mayMissReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
     this.#clients.subscriptions.setMatchAll(this.isBuffering);
   }
@@ -189,13 +189,15 @@ export class SlotGaps {
         const [clientId = '', text = ''] = key.split('\0');
         if (this.#clients.all.get(clientId)?.session?.subscriptions.has(text) === true) continue;
         known.delete(key);
-        this.#journal.write(`${keyMarks.known}${id}\0${key}`, undefined);
+        this.#journal.write(`${keyPrefixes.known}${id}\0${key}`, undefined);
       }
     }
   }
 
-  #hasKept(factor: number): boolean {
-    return this.#count >= factor * this.#journal.host.limits.missingQueueMax || this.#bytes >= factor * keptBytesMax;
+  #isAtLimit(factor: number): boolean {
+    return (
+      this.#count >= factor * this.#journal.host.limits.missingQueueMax || this.#bytes >= factor * bufferedBytesMax
+    );
   }
 
   #open({ nodes, waitsUntil }: Absence): void {
@@ -215,8 +217,8 @@ export class SlotGaps {
     const journal = this.#journal;
     for (const gap of this.#gaps.values()) {
       for (const id of gap.kept.keys()) this.#forget(gap, id);
-      for (const key of gap.known) journal.write(`${keyMarks.known}${gap.id}\0${key}`, undefined);
-      journal.write(keyMarks.gap + gap.id, undefined);
+      for (const key of gap.known) journal.write(`${keyPrefixes.known}${gap.id}\0${key}`, undefined);
+      journal.write(keyPrefixes.gap + gap.id, undefined);
     }
     this.#gaps.clear();
     this.#current = undefined;
@@ -224,8 +226,8 @@ export class SlotGaps {
     this.#bytes = 0;
   }
 
-  *#findReturned(gap: Gap, isFull: IsFull): Sliced<readonly Returned[]> {
-    const returned: Returned[] = [];
+  *#findReturned(gap: Gap, isFull: IsFull): Sliced<readonly ReturnedSession[]> {
+    const returned: ReturnedSession[] = [];
     for (const session of this.#sessions()) {
       const [missed, served]: [Subscription[], Subscription[]] = [[], []];
       for (const one of session.subscriptions.values()) {
@@ -253,21 +255,25 @@ export class SlotGaps {
       if (bytes === undefined || message === undefined) continue;
       const sinceMs = record.place / 1000;
       if (journal.hasExpired(message) || journal.isOver(sinceMs, sinceMs + journal.host.limits.queueAgeMaxMs)) continue;
-      const kept = { message, stored: { id, bytes } };
-      if (record.recipient === undefined) yield* this.#giveToAll(gap, kept, returned, isFull);
-      else this.#giveToRecipient(gap, kept, record.recipient);
+      const buffered = { message, stored: { id, bytes } };
+      if (record.recipient === undefined) yield* this.#giveToAll(gap, buffered, returned, isFull);
+      else this.#giveToRecipient(gap, buffered, record.recipient);
       if (isFull(recordSteps)) yield;
     }
   }
 
-  *#giveToAll(gap: Gap, kept: KeptMessage, returned: readonly Returned[], isFull: IsFull): Sliced<void> {
+  *#giveToAll(gap: Gap, buffered: BufferedMessage, returned: readonly ReturnedSession[], isFull: IsFull): Sliced<void> {
     for (const one of returned) {
-      this.#giveToSession(gap, kept, one);
+      this.#giveToSession(gap, buffered, one);
       if (isFull(one.missed.length + one.served.length)) yield;
     }
   }
 
-  #giveToSession(gap: Gap, { message, stored }: KeptMessage, { session, missed, served, queued }: Returned): void {
+  #giveToSession(
+    gap: Gap,
+    { message, stored }: BufferedMessage,
+    { session, missed, served, queued }: ReturnedSession,
+  ): void {
     const { queues } = this.#clients;
     const matches = ({ filter, noLocal }: Subscription): boolean =>
       matchesFilter(filter, message.topic) && !(noLocal && session.clientId === message.publisher);
@@ -283,11 +289,11 @@ export class SlotGaps {
       if (!queued.has(id)) queues.deliver(session, message, { id, bytes: stored.bytes }, memberTerms(member, message));
       const changed = { ...record, groups: [...record.groups, member.text] };
       gap.kept.set(stored.id, changed);
-      this.#journal.write(keptKey(gap, stored.id), encode(recordLayouts.kept, changed));
+      this.#journal.write(bufferedKey(gap, stored.id), encode(recordLayouts.kept, changed));
     }
   }
 
-  #giveToRecipient(gap: Gap, { message, stored }: KeptMessage, clientId: string): void {
+  #giveToRecipient(gap: Gap, { message, stored }: BufferedMessage, clientId: string): void {
     const client = this.#clients.all.get(clientId);
     if (client?.record.isStored !== true) return;
     const session = this.#clients.sessionOf(client);
@@ -312,10 +318,10 @@ export class SlotGaps {
 
   #save(gap: Gap, changes: Partial<GapRecord>): void {
     gap.record = { ...gap.record, ...changes };
-    this.#journal.write(keyMarks.gap + gap.id, encode(recordLayouts.gap, gap.record));
+    this.#journal.write(keyPrefixes.gap + gap.id, encode(recordLayouts.gap, gap.record));
   }
 
-  #note(gap: Gap, { id, bytes }: StoredMessage, record: KeptRecord): void {
+  #track(gap: Gap, { id, bytes }: StoredMessage, record: BufferedRecord): void {
     gap.kept.set(id, record);
     this.#count += 1;
     this.#bytes += bytes.length;
@@ -323,7 +329,7 @@ export class SlotGaps {
 
   #forget(gap: Gap, id: string): void {
     gap.kept.delete(id);
-    this.#journal.write(keptKey(gap, id), undefined);
+    this.#journal.write(bufferedKey(gap, id), undefined);
     this.#clients.queues.release(id);
   }
 
@@ -340,13 +346,13 @@ interface Loading {
   readonly isFull: IsFull;
 }
 
-interface KeptMessage {
+interface BufferedMessage {
   readonly message: Message;
   readonly stored: StoredMessage;
 }
 
 /** A session with subscriptions that a merge has restored (`missed`). */
-interface Returned {
+interface ReturnedSession {
   readonly session: Session;
   readonly missed: readonly Subscription[];
   /** The session's subscriptions that received their messages during the gap. */
@@ -361,15 +367,15 @@ function subscriptionKey(clientId: string, text: string): string {
   return `${clientId}\0${text}`;
 }
 
-function keptKey(gap: Gap, messageId: string): string {
-  return `${keyMarks.kept}${gap.id}\0${messageId}`;
+function bufferedKey(gap: Gap, messageId: string): string {
+  return `${keyPrefixes.kept}${gap.id}\0${messageId}`;
 }
 
 /**
  * Placeholder for the nodes behind the seeds, whose names a node with an empty data directory does not know. It is not
  * a valid node name.
  */
-export const unmet = '(seeds that have not answered)';
+export const unknownSeeds = '(seeds that have not answered)';
 /** Maximum age of a gap. After it, the missing nodes count as permanently gone. */
 export const gapMsMax = 86_400_000;
 /** Time after the return of a node by which its records are assumed to be merged, so that the slot works normally. */
@@ -379,9 +385,9 @@ export const mergedMs = 10_000;
  * slow.
  */
 const forgetMs = 60_000;
-const keptBytesMax = 16 * 1024 * 1024;
+const bufferedBytesMax = 16 * 1024 * 1024;
 /**
  * Factor by which the buffer may exceed its limits while publishers are held back. It makes room for messages in
  * flight, and for those that no client can resend.
  */
-const overdraft = 4;
+const overdraftFactor = 4;

@@ -8,7 +8,7 @@ import {
   type ConnectionRecord,
   type Job,
   type JobRecord,
-  keyMarks,
+  keyPrefixes,
   type ProgressRecord,
   recordLayouts,
   type Serial,
@@ -28,7 +28,7 @@ export interface SlotEffects {
   readonly jobs: JobRecord[];
 }
 
-type RecordKind = keyof typeof keyMarks;
+type RecordKind = keyof typeof keyPrefixes;
 type VisitRecord<T> = (value: T, key: string) => void;
 
 /**
@@ -95,7 +95,7 @@ export class SlotJournal {
     yield* this.read(records, 'progress', recordLayouts.progress, ({ number, at }, source) => {
       // Refresh the time, because the whole cluster may have been down for long. Its jobs now run again, and must be
       // recognised as duplicates.
-      this.#progress.set(source, { number, at: Math.max(at, this.now - progressMs / 2) });
+      this.#progress.set(source, { number, at: Math.max(at, this.now - progressRetentionMs / 2) });
     });
     yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#run(job));
   }
@@ -105,7 +105,7 @@ export class SlotJournal {
    * in place.
    */
   *read<T>(records: SlotRecords, kind: RecordKind, layout: Layout<T>, visit: VisitRecord<T>): Sliced<void> {
-    for (const [key, bytes] of records.of(keyMarks[kind])) {
+    for (const [key, bytes] of records.of(keyPrefixes[kind])) {
       const value = decode(layout, bytes);
       if (value === undefined) this.host.onUnreadable(`the record "${cutForLog(key)}" of slot ${this.slot}`, '');
       else visit(value, key.slice(1));
@@ -130,12 +130,12 @@ export class SlotJournal {
   }
 
   write(key: string, value: Uint8Array | undefined): void {
-    this.host.writtenBytes += key.length + (value?.length ?? 0) + (key[0] === keyMarks.delivery ? deliveryBytes : 0);
-    this.#open().changes.set(key, value);
+    this.host.writtenBytes += key.length + (value?.length ?? 0) + (key[0] === keyPrefixes.delivery ? deliveryBytes : 0);
+    this.#pendingEffects().changes.set(key, value);
   }
 
   notify(node: string, notice: Notice, holdsBack?: string): void {
-    this.#open().notices.push({ node, notice, holdsBack });
+    this.#pendingEffects().notices.push({ node, notice, holdsBack });
   }
 
   /**
@@ -172,14 +172,14 @@ export class SlotJournal {
 
   addJob(job: Job): void {
     const record = { serial: this.host.nameJob(this.slot), place: this.nextStamp(), job };
-    this.write(keyMarks.job + serialToText(record.serial), encode(recordLayouts.job, record));
+    this.write(keyPrefixes.job + serialToText(record.serial), encode(recordLayouts.job, record));
     this.#run(record);
   }
 
   finishJob({ serial, job }: JobRecord): void {
     this.#jobCount -= 1;
     if (job.kind !== 'offline') this.#jobBytes -= job.message.length;
-    this.write(keyMarks.job + serialToText(serial), undefined);
+    this.write(keyPrefixes.job + serialToText(serial), undefined);
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const clientId = findEndedClient(job) ?? '';
     const wills = this.#wills.get(clientId);
@@ -203,16 +203,17 @@ export class SlotJournal {
     return expiresAt !== undefined && this.isOver(-Infinity, expiresAt);
   }
 
-  /** Forgets the sources that have been silent for `progressMs`. */
+  /** Forgets the sources that have been silent for `progressRetentionMs`. */
   sweep(): void {
-    for (const [source, { at }] of this.#progress) if (this.isOver(at, at + progressMs)) this.#forgetProgress(source);
+    for (const [source, { at }] of this.#progress)
+      if (this.isOver(at, at + progressRetentionMs)) this.#forgetProgress(source);
   }
 
   /** Removes and returns the effects since the last call, or `undefined` if there are none. */
   take(): SlotEffects | undefined {
     if (this.#stamp > this.#storedStamp) {
       this.#storedStamp = this.#stamp + stampsAhead;
-      this.write(keyMarks.stamp, encode(recordLayouts.stamp, this.#storedStamp));
+      this.write(keyPrefixes.stamp, encode(recordLayouts.stamp, this.#storedStamp));
     }
     const effects = this.#effects;
     this.#effects = undefined;
@@ -222,24 +223,24 @@ export class SlotJournal {
   #setProgress({ source, number }: Serial): void {
     const record = { number, at: this.now };
     this.#progress.set(source, record);
-    this.write(keyMarks.progress + source, encode(recordLayouts.progress, record));
+    this.write(keyPrefixes.progress + source, encode(recordLayouts.progress, record));
   }
 
   #forgetProgress(source: string): void {
-    if (this.#progress.delete(source)) this.write(keyMarks.progress + source, undefined);
+    if (this.#progress.delete(source)) this.write(keyPrefixes.progress + source, undefined);
   }
 
   #run(record: JobRecord): void {
     const { job } = record;
     this.#jobCount += 1;
     if (job.kind !== 'offline') this.#jobBytes += job.message.length;
-    this.#open().jobs.push(record);
+    this.#pendingEffects().jobs.push(record);
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const clientId = findEndedClient(job) ?? '';
     this.#wills.set(clientId, (this.#wills.get(clientId) ?? new Set<string>()).add(job.willId));
   }
 
-  #open(): SlotEffects {
+  #pendingEffects(): SlotEffects {
     return (this.#effects ??= { changes: new Map(), notices: [], jobs: [] });
   }
 }
@@ -266,7 +267,9 @@ export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][]
   if (allSize <= writeBytesMax) return [all];
   const writes: SlotChange[][] = [];
   let size = Number.POSITIVE_INFINITY;
-  for (const change of all.toSorted((left, right) => Number(isLate(left)) - Number(isLate(right)))) {
+  for (const change of all.toSorted(
+    (left, right) => Number(belongsInLastWrite(left)) - Number(belongsInLastWrite(right)),
+  )) {
     size += sizeOf(change);
     if (size > writeBytesMax) {
       writes.push([]);
@@ -281,8 +284,8 @@ function sizeOf({ key, value }: SlotChange): number {
   return 64 + key.length * 3 + (value?.length ?? 0);
 }
 
-function isLate({ key, value }: SlotChange): boolean {
-  return value === undefined || key.startsWith(keyMarks.progress);
+function belongsInLastWrite({ key, value }: SlotChange): boolean {
+  return value === undefined || key.startsWith(keyPrefixes.progress);
 }
 
 /**
@@ -310,7 +313,7 @@ export function findSender(job: Job): string | undefined {
 }
 
 /** How long a duplicate command is recognised. */
-const progressMs = 3_600_000;
+const progressRetentionMs = 3_600_000;
 /**
  * Extra cost of a delivery record in `writtenBytes`. One message can create thousands of these short records, whose
  * size understates the work.

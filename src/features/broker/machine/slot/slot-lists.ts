@@ -1,15 +1,15 @@
 import { mergeKeys } from '../../../../base/collections/sorted-pages.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
-import type { Answer, ClientSummary, ListRequest, PeerReply } from './commands.js';
+import type { SlotResponse, ClientSummary, ListRequest, PeerReply } from './commands.js';
 
 /** Reads one sorted page across all given slots. The work is bounded, so a page may be empty although more follow. */
 export function readSlots(slots: readonly BrokerSlot[], request: ListRequest): PeerReply {
-  const answer = request.kind === 'sessions' ? readSessions(slots, request.after) : readMessages(slots, request);
-  return { confirmed: slots.map(({ journal }) => journal.slot), answers: [answer] };
+  const response = request.kind === 'sessions' ? readSessions(slots, request.after) : readMessages(slots, request);
+  return { confirmed: slots.map(({ journal }) => journal.slot), answers: [response] };
 }
 
-function readSessions(slots: readonly BrokerSlot[], after: string): Answer {
+function readSessions(slots: readonly BrokerSlot[], after: string): SlotResponse {
   const first = findFirstIds(slots, after);
   const clients: ClientSummary[] = [];
   let size = 0;
@@ -44,7 +44,10 @@ function findFirstIds(slots: readonly BrokerSlot[], after: string): readonly (re
   return first;
 }
 
-function readMessages(slots: readonly BrokerSlot[], { filter, after }: ListRequest & { kind: 'messages' }): Answer {
+function readMessages(
+  slots: readonly BrokerSlot[],
+  { filter, after }: ListRequest & { kind: 'messages' },
+): SlotResponse {
   const messages: Uint8Array[] = [];
   let size = 0;
   let visited = 0;

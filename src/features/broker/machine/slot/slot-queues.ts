@@ -7,8 +7,8 @@ import {
   type ClientRecord,
   type DeliveryRecord,
   type DeliveryTerms,
-  keyMarks,
-  type OfClient,
+  keyPrefixes,
+  type ClientRef,
   recordLayouts,
   type Serial,
 } from './records.js';
@@ -30,7 +30,7 @@ export interface SlotClient {
 /** Returns the client that a loaded record belongs to, or `undefined` if a merge has orphaned the record. */
 export function findClientOf(
   clients: ReadonlyMap<string, SlotClient>,
-  { clientId, account }: OfClient,
+  { clientId, account }: ClientRef,
 ): SlotClient | undefined {
   const client = clients.get(clientId);
   return client === undefined || isOtherAccount(client.record.account, account) ? undefined : client;
@@ -55,7 +55,7 @@ export class SlotQueues implements SessionObserver {
   readonly #journal: SlotJournal;
   readonly #clients: ReadonlyMap<string, SlotClient>;
   /** Reference count of each stored message: its deliveries and its holds. */
-  readonly #waiting = new Map<string, number>();
+  readonly #refCounts = new Map<string, number>();
 
   constructor(journal: SlotJournal, clients: ReadonlyMap<string, SlotClient>) {
     this.#journal = journal;
@@ -98,17 +98,17 @@ export class SlotQueues implements SessionObserver {
         journal.host.onUnreadable('a queued message', record.clientId);
       }
       if (found === undefined || !this.#restore(record, found.message, found.stored)) {
-        journal.write(keyMarks.delivery + key, undefined);
+        journal.write(keyPrefixes.delivery + key, undefined);
       }
     });
     for (const id of messages.keys()) {
-      if (!this.#waiting.has(id)) journal.write(keyMarks.message + id, undefined);
+      if (!this.#refCounts.has(id)) journal.write(keyPrefixes.message + id, undefined);
       if (records.isFull()) yield;
     }
     yield* journal.read(records, 'incoming', recordLayouts.incoming, ({ connection, packetIds }, clientId) => {
       const client = this.#clients.get(clientId);
       if (client?.record.connection.id === connection) client.session?.restore([], packetIds);
-      else journal.write(keyMarks.incoming + clientId, undefined);
+      else journal.write(keyPrefixes.incoming + clientId, undefined);
     });
   }
 
@@ -122,16 +122,16 @@ export class SlotQueues implements SessionObserver {
    * Adds a reference to a message, and stores the message if this is the first one. `release` removes the reference.
    */
   hold({ id, bytes }: StoredMessage): void {
-    if (this.#countWaiting(id, 1) === 1) this.#journal.write(keyMarks.message + id, bytes);
+    if (this.#changeRefCount(id, 1) === 1) this.#journal.write(keyPrefixes.message + id, bytes);
   }
 
   /** Like `hold`, for a message that is already stored. */
   restoreHold(id: string): void {
-    this.#countWaiting(id, 1);
+    this.#changeRefCount(id, 1);
   }
 
   release(id: string): void {
-    if (this.#countWaiting(id, -1) === 0) this.#journal.write(keyMarks.message + id, undefined);
+    if (this.#changeRefCount(id, -1) === 0) this.#journal.write(keyPrefixes.message + id, undefined);
   }
 
   /** Sends the messages of a stored session to its connection, beginning with those in flight. */
@@ -188,7 +188,7 @@ export class SlotQueues implements SessionObserver {
   /** Deletes the records of a session that has ended. */
   clear(session: Session): void {
     for (const delivery of session.deliveries()) this.onEnded(session, delivery);
-    if (session.incomingCount > 0) this.#journal.write(keyMarks.incoming + session.clientId, undefined);
+    if (session.incomingCount > 0) this.#journal.write(keyPrefixes.incoming + session.clientId, undefined);
   }
 
   isExpiryUncertain({ message }: Delivery): boolean {
@@ -213,7 +213,7 @@ export class SlotQueues implements SessionObserver {
     const connection = this.#clients.get(session.clientId)?.record.connection.id ?? '';
     const packetIds = session.incomingIds();
     const value = packetIds.length === 0 ? undefined : encode(recordLayouts.incoming, { connection, packetIds });
-    this.#journal.write(keyMarks.incoming + session.clientId, value);
+    this.#journal.write(keyPrefixes.incoming + session.clientId, value);
   }
 
   onDropped({ clientId }: Session, { message }: Delivery, why: DropReason): void {
@@ -234,7 +234,7 @@ export class SlotQueues implements SessionObserver {
     delivery.place = record.place;
     delivery.packetId = isInFlight ? record.packetId : 0;
     delivery.isReleased = record.isReleased;
-    this.#countWaiting(stored.id, 1);
+    this.#changeRefCount(stored.id, 1);
     client.session.restore([delivery], []);
     return true;
   }
@@ -260,17 +260,17 @@ export class SlotQueues implements SessionObserver {
     this.#journal.write(deliveryKey(stored.id, clientId), encode(recordLayouts.delivery, record));
   }
 
-  #countWaiting(id: string, change: 1 | -1): number {
-    const count = (this.#waiting.get(id) ?? 0) + change;
-    if (count === 0) this.#waiting.delete(id);
-    else this.#waiting.set(id, count);
+  #changeRefCount(id: string, change: 1 | -1): number {
+    const count = (this.#refCounts.get(id) ?? 0) + change;
+    if (count === 0) this.#refCounts.delete(id);
+    else this.#refCounts.set(id, count);
     return count;
   }
 }
 
 /** NUL is a safe separator, because MQTT strings cannot contain it. */
 function deliveryKey(messageId: string, clientId: string): string {
-  return `${keyMarks.delivery}${clientId}\0${messageId}`;
+  return `${keyPrefixes.delivery}${clientId}\0${messageId}`;
 }
 
 /**

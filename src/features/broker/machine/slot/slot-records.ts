@@ -11,7 +11,7 @@ type Entry = readonly [key: string, value: Uint8Array];
 export class SlotRecords {
   /** Counts steps, and returns true when the load must yield. All parts of a slot share it. */
   readonly isFull: IsFull;
-  readonly #byMark = new Map<string, Entry[]>();
+  readonly #byPrefix = new Map<string, Entry[]>();
 
   private constructor(isFull: IsFull) {
     this.isFull = isFull;
@@ -21,27 +21,27 @@ export class SlotRecords {
   static *read(all: Iterable<Entry>, isFull: IsFull): Sliced<SlotRecords> {
     const records = new SlotRecords(isFull);
     for (const entry of all) {
-      const mark = entry[0].charAt(0);
-      if (records.#byMark.get(mark)?.push(entry) === undefined) records.#byMark.set(mark, [entry]);
+      const prefix = entry[0].charAt(0);
+      if (records.#byPrefix.get(prefix)?.push(entry) === undefined) records.#byPrefix.set(prefix, [entry]);
       if (isFull()) yield;
     }
     return records;
   }
 
-  /** The records whose keys begin with `mark`, one of `keyMarks`. */
-  of(mark: string): readonly Entry[] {
-    return this.#byMark.get(mark) ?? [];
+  /** The records whose keys begin with `prefix`, one of `keyPrefixes`. */
+  of(prefix: string): readonly Entry[] {
+    return this.#byPrefix.get(prefix) ?? [];
   }
 
   /** True if there are no records of any other kind. */
-  hasOnly(mark: string): boolean {
-    return this.#byMark.size === Number(this.#byMark.has(mark));
+  hasOnly(prefix: string): boolean {
+    return this.#byPrefix.size === Number(this.#byPrefix.has(prefix));
   }
 
   /** Maps the records of one kind by their keys without the prefix. */
-  *index(mark: string): Sliced<ReadonlyMap<string, Uint8Array>> {
+  *index(prefix: string): Sliced<ReadonlyMap<string, Uint8Array>> {
     const values = new Map<string, Uint8Array>();
-    for (const [key, value] of this.of(mark)) {
+    for (const [key, value] of this.of(prefix)) {
       values.set(key.slice(1), value);
       if (this.isFull()) yield;
     }

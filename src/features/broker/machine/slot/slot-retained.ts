@@ -4,9 +4,9 @@ import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
-import type { Answer } from './commands.js';
+import type { SlotResponse } from './commands.js';
 import { decode, encode } from './layout.js';
-import { keyMarks, recordLayouts, type Serial } from './records.js';
+import { keyPrefixes, recordLayouts, type Serial } from './records.js';
 import { findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { recordSteps } from './slot-records.js';
@@ -65,15 +65,15 @@ export class SlotRetained {
    * Replaces the message of a topic, or removes it if the payload is empty. Returns a reason code. A duplicate command
    * changes nothing. `refusable` is the serial of the command, if a full state store may refuse it.
    */
-  set(bytes: Uint8Array, isRepeated: boolean, refusable?: Serial): number {
+  set(bytes: Uint8Array, isDuplicate: boolean, refusable?: Serial): number {
     const { host, now } = this.#journal;
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
-    const key = keyMarks.retained + message.topic;
+    const key = keyPrefixes.retained + message.topic;
     const known = this.#records.get(key);
     const earlier = known?.value;
     if (message.payload.length === 0) {
-      if (known !== undefined && !isRepeated) this.#remove(known);
+      if (known !== undefined && !isDuplicate) this.#remove(known);
       return codes.success;
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
@@ -83,8 +83,8 @@ export class SlotRetained {
       return codes.quota;
     }
     // The code is `busy`, because with any other refusal an MQTT 3.1.1 client would get an acknowledgement.
-    if (refusable !== undefined && this.#mustWithhold(refusable, isRepeated, value, earlier)) return codes.busy;
-    if (isRepeated) return codes.success;
+    if (refusable !== undefined && this.#mustWithhold(refusable, isDuplicate, value, earlier)) return codes.busy;
+    if (isDuplicate) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
     this.#records.set({ key, value, expiresAt: message.expiresAt });
     this.#count(value, 1);
@@ -114,12 +114,12 @@ export class SlotRetained {
 
   /** The message of a topic. */
   find(topic: string): Uint8Array | undefined {
-    const record = this.#records.get(keyMarks.retained + topic);
+    const record = this.#records.get(keyPrefixes.retained + topic);
     return record && decode(recordLayouts.retained, record.value)?.message;
   }
 
   /** Reads the next page of messages for a filter. The work is bounded, so a page may be empty although more follow. */
-  read(filter: string, after: string): Answer {
+  read(filter: string, after: string): SlotResponse {
     const hasWildcard = /[+#]/.test(filter);
     const messages: Uint8Array[] = [];
     let [size, visited] = [0, 0];
@@ -152,7 +152,7 @@ export class SlotRetained {
 
   /** The records after the topic `after` that share the filter's literal prefix. */
   *#findCandidates(filter: string, after: string): Generator<RetainedRecord, void> {
-    const [prefix, next] = [filterToPrefix(filter), `${keyMarks.retained}${after}\0`];
+    const [prefix, next] = [filterToPrefix(filter), `${keyPrefixes.retained}${after}\0`];
     for (const record of this.#records.from(prefix > next ? prefix : next)) {
       if (!record.key.startsWith(prefix)) return;
       yield record;
@@ -163,9 +163,9 @@ export class SlotRetained {
    * True if a full store must refuse the message. The refusal is recorded, because a duplicate command stores nothing,
    * and so must be refused even if there is capacity by then.
    */
-  #mustWithhold(serial: Serial, isRepeated: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+  #mustWithhold(serial: Serial, isDuplicate: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const journal = this.#journal;
-    if (isRepeated) return journal.hasSeen(serialToRefusal(serial));
+    if (isDuplicate) return journal.hasSeen(serialToRefusal(serial));
     if (value.length <= (earlier?.length ?? 0) || !journal.isStoreFull) return false;
     journal.markSeen(serialToRefusal(serial));
     return true;
@@ -213,7 +213,7 @@ function valueToMessage(value: Uint8Array): Message | undefined {
  * matches `a`.
  */
 export function filterToPrefix(filter: string): string {
-  return keyMarks.retained + filter.replace(/(?:\+|\/?#).*/s, '');
+  return keyPrefixes.retained + filter.replace(/(?:\+|\/?#).*/s, '');
 }
 
 /** The heap guard treats all retained messages as one owner, because most do not record their user. */

@@ -5,7 +5,7 @@ import type { SlotRoute } from './commands.js';
 /** The routes of all slots, as one broker knows them. A slot whose route is uncertain gets every message. */
 export class SlotRoutes {
   readonly #routes = new Map<number, SlotRoute>();
-  readonly #doubted = new Set<number>();
+  readonly #uncertain = new Set<number>();
   /**
    * Maps filters to slots. Filters and topics are prefixed with `/`, so that wildcards also match topics that begin
    * with `$`.
@@ -14,7 +14,7 @@ export class SlotRoutes {
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
   readonly #slotsOfTopic = new Map<string, readonly number[]>();
-  #doubtedList: readonly number[] | undefined;
+  #uncertainList: readonly number[] | undefined;
   #filterCount = 0;
 
   /** Number of slots whose route has been received. */
@@ -34,14 +34,14 @@ export class SlotRoutes {
   markUncertain(slot: number): void {
     const known = this.#routes.get(slot);
     if (known !== undefined) this.#routes.set(slot, { ...known, stamp: 0 });
-    this.#doubted.add(slot);
-    this.#doubtedList = undefined;
+    this.#uncertain.add(slot);
+    this.#uncertainList = undefined;
     this.#slotsOfTopic.clear();
   }
 
   markCertain(slot: number): void {
-    this.#doubted.delete(slot);
-    this.#doubtedList = undefined;
+    this.#uncertain.delete(slot);
+    this.#uncertainList = undefined;
     this.#slotsOfTopic.clear();
   }
 
@@ -65,7 +65,7 @@ export class SlotRoutes {
 
   /** The slots that may have a stored subscription for a topic. */
   findSlots(topic: string): readonly number[] {
-    if (this.#filterCount === 0) return (this.#doubtedList ??= [...this.#doubted]);
+    if (this.#filterCount === 0) return (this.#uncertainList ??= [...this.#uncertain]);
     return this.#slotsOfTopic.get(topic) ?? this.#matchSlots(topic);
   }
 
@@ -79,10 +79,10 @@ export class SlotRoutes {
   }
 
   #matchSlots(topic: string): readonly number[] {
-    const doubted = (this.#doubtedList ??= [...this.#doubted]);
-    const matching = new Set(collect(this.#slots, `/${topic}`).filter((slot) => !this.#doubted.has(slot)));
-    const slots = matching.size === 0 ? doubted : [...doubted, ...matching];
-    if (this.#slotsOfTopic.size >= knownTopicsMax) this.#slotsOfTopic.clear();
+    const uncertain = (this.#uncertainList ??= [...this.#uncertain]);
+    const matching = new Set(collect(this.#slots, `/${topic}`).filter((slot) => !this.#uncertain.has(slot)));
+    const slots = matching.size === 0 ? uncertain : [...uncertain, ...matching];
+    if (this.#slotsOfTopic.size >= cachedTopicsMax) this.#slotsOfTopic.clear();
     this.#slotsOfTopic.set(topic, slots);
     return slots;
   }
@@ -110,4 +110,4 @@ function collect<T extends object | number>(tree: FilterTree<T>, topic: string):
 }
 
 const none: readonly never[] = [];
-const knownTopicsMax = 10_000;
+const cachedTopicsMax = 10_000;

@@ -2,7 +2,7 @@ import type { Session, Subscription } from '../session.js';
 import type { SharedMember, SlotRoute } from './commands.js';
 import { cover } from './covering-filters.js';
 import { encode } from './layout.js';
-import { keyMarks, type PlainSubscription, recordLayouts } from './records.js';
+import { keyPrefixes, type PlainSubscription, recordLayouts } from './records.js';
 import type { StoredSubscriber } from './slot-host.js';
 import type { SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
@@ -18,7 +18,7 @@ export class SlotSubscriptions {
   #filters: readonly string[] = [];
   /** Number of subscriptions that were removed since `#filters` was last rebuilt. */
   #removedCount = 0;
-  #wantsAll = false;
+  #matchesAll = false;
   #route: SlotRoute | undefined;
 
   constructor(journal: SlotJournal) {
@@ -37,15 +37,15 @@ export class SlotSubscriptions {
     return (this.#route ??= {
       slot: this.#journal.slot,
       stamp: this.#journal.nextStamp(),
-      filters: this.#wantsAll ? ['#'] : this.#filters,
+      filters: this.#matchesAll ? ['#'] : this.#filters,
       members: Array.from(this.members, ([subscription, client]) => toMember(client, subscription)),
     });
   }
 
   /** Sets whether the route matches every message, as it must while subscriptions are missing. */
-  setMatchAll(wantsAll: boolean): void {
-    if (wantsAll !== this.#wantsAll) this.renewRoute();
-    this.#wantsAll = wantsAll;
+  setMatchAll(matchesAll: boolean): void {
+    if (matchesAll !== this.#matchesAll) this.renewRoute();
+    this.#matchesAll = matchesAll;
   }
 
   renewRoute(): void {
@@ -165,5 +165,5 @@ function toMember({ clientId, record }: SlotClient, subscription: PlainSubscript
 }
 
 function subscriptionKey(clientId: string, text: string): string {
-  return `${keyMarks.subscription}${clientId}\0${text}`;
+  return `${keyPrefixes.subscription}${clientId}\0${text}`;
 }

@@ -4,11 +4,11 @@ import { Message, type MessageFields } from '../../../../io/mqtt/machine/message
 import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.js';
 import { readProperties } from '../../../../io/mqtt/machine/read-properties.js';
 import { writeProperties } from '../../../../io/mqtt/machine/write-packet.js';
-import { decode, encode, flag, type Layout, oneOf, optional, text, view, whole } from './layout.js';
+import { decode, encode, flag, type Layout, oneOf, optional, text, view, uint } from './layout.js';
 
 export const qosLayout: Layout<Qos> = oneOf<Qos>(0, 1, 2);
 
-const time = optional(whole);
+const time = optional(uint);
 
 const layout: Layout<MessageFields> = {
   write: (writer, message) => {

@@ -60,17 +60,17 @@ export function isOlder(next: ReportOrder, last: ReportOrder): boolean {
   if (nextMs !== undefined && lastMs !== undefined && nextMs !== lastMs) {
     return nextMs < lastMs ? !isSetBack(next, last, lastMs - nextMs) : isSetBack(last, next, nextMs - lastMs);
   }
-  return hasComeFirst(next, last) ? !isBacklog(last, next) : isBacklog(next, last);
+  return wasReceivedFirst(next, last) ? !isBacklog(last, next) : isBacklog(next, last);
 }
 
 /**
  * True if `one` was received before `other`, by connection and then by arrival count. False if either connection is
  * unknown.
  */
-function hasComeFirst(one: ReportOrder, other: ReportOrder): boolean {
+function wasReceivedFirst(one: ReportOrder, other: ReportOrder): boolean {
   if (one[0] === 0 || other[0] === 0) return false;
   if (one[0] === other[0]) return one[1] < other[1];
-  return one[0] < other[0] ? !isCountedAnew(one, other) : isCountedAnew(other, one);
+  return one[0] < other[0] ? !hasNumberingRestarted(one, other) : hasNumberingRestarted(other, one);
 }
 
 /**
@@ -79,14 +79,14 @@ function hasComeFirst(one: ReportOrder, other: ReportOrder): boolean {
  * inflated numbers. Returns true if `high` has an inflated number, and `low` has a plain time from after the arrival of
  * `high`.
  */
-function isCountedAnew(low: ReportOrder, high: ReportOrder): boolean {
+function hasNumberingRestarted(low: ReportOrder, high: ReportOrder): boolean {
   const limit = 1000 * (low[2] + skewMsMax);
   return high[0] > limit && low[0] <= limit && low[0] > 1000 * high[2];
 }
 
 /** True if the device's clock was set back between two reports, so that the later report has the earlier timestamp. */
 function isSetBack(later: ReportOrder, earlier: ReportOrder, backMs: number): boolean {
-  return later[4] === true && backMs > 2 * liveLagMs && hasComeFirst(earlier, later);
+  return later[4] === true && backMs > 2 * liveLagMs && wasReceivedFirst(earlier, later);
 }
 
 /**
@@ -131,12 +131,12 @@ export function findOrder({ topic, value, headers }: OrderedEvent, nowMs: number
   const found = headerForm.exec(headers[orderHeader] ?? '');
   if (found === null) return createOrder(0, 0, nowMs, findEpochMs(timeMs) === timeMs ? timeMs : undefined);
   // The connections of an edge are numbered by another cluster, so they cannot be compared with local ones.
-  const isHere = headers['via'] === undefined;
-  const connection = isHere ? Number(found[1]) : 0;
-  const arrival = isHere ? Number(found[2]) : 0;
+  const isLocal = headers['via'] === undefined;
+  const connection = isLocal ? Number(found[1]) : 0;
+  const arrival = isLocal ? Number(found[2]) : 0;
   if (found[3] === undefined) return [connection, arrival, Math.min(timeMs, nowMs)];
   const ownMs = timeMs + Number(found[3]);
-  return isHere && found[4] !== undefined
+  return isLocal && found[4] !== undefined
     ? [connection, arrival, nowMs, ownMs, true]
     : [connection, arrival, nowMs, ownMs];
 }

@@ -42,7 +42,7 @@ interface Held {
 }
 
 /** Number of slots to which the values of a lost node are written concurrently. */
-const storesAtOnce = 32;
+const concurrentStoresMax = 32;
 const stopMsMax = 3000;
 /**
  * Maximum wait for the unsynced log write of this node's own values. A healthy disk is far quicker, and a slow one must
@@ -97,7 +97,8 @@ export class HeldValues {
     const dropped = stored.filter((name) => drop(held, name));
     held.updates.setEncoded(updates);
     for (const name of updates.names) held.rounds.set(name, round);
-    if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round && drop(held, name)) dropped.push(name);
+    if (endsEarlier)
+      for (const [name, updateRound] of held.rounds) if (updateRound < round && drop(held, name)) dropped.push(name);
     // If the sender is already gone, no later membership change would trigger the adoption of its updates.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;
@@ -198,7 +199,7 @@ export class HeldValues {
       if (bySlot.get(slot)?.push(name) === undefined) bySlot.set(slot, [name]);
     }
     const queue = [...bySlot];
-    const storing = Promise.all(Array.from({ length: storesAtOnce }, () => this.#storeFrom(waiting, queue)));
+    const storing = Promise.all(Array.from({ length: concurrentStoresMax }, () => this.#storeFrom(waiting, queue)));
     this.#storing.add(storing);
     await storing;
     this.#storing.delete(storing);

@@ -1,6 +1,6 @@
 import { createExemptTable } from '../../../../io/storage/state/exempt-table.js';
 import type { StateStore, StateTable } from '../../../../io/storage/state-store.js';
-import { noActivity, tooManyText } from '../activity.js';
+import { noActivity, tooManyValuesMessage } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 import type { DirectoryContext } from '../directory-context.js';
@@ -66,7 +66,7 @@ export class SavedValues {
       row.set(body, 1);
       this.#table.put(name, row);
     }
-    const fields = { devices: cut.length, first: cut[0], reason: tooManyText };
+    const fields = { devices: cut.length, first: cut[0], reason: tooManyValuesMessage };
     if (cut.length > 0) logger.warn('the oldest saved values of devices were dropped', fields);
     await this.#store.stored();
   }

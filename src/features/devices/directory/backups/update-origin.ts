@@ -6,7 +6,7 @@ import { forgetS } from '../record-sweeper.js';
 export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 
 /** Reason reported when values of `unknown` origin are dropped. */
-export const unknownOriginText = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
+export const unknownOriginMessage = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
 /**
  * Determines whether an update comes from the current device, or from a removed one with the same name. A removal is

@@ -19,7 +19,7 @@ export interface UnstoredUpdates {
 }
 
 /** Access to the other nodes. */
-export interface BackupWays {
+export interface BackupDeps {
   readonly rpc: RpcManager;
   readonly durablePublisher: Pick<Sinks, 'withReports'>;
   readonly degraded: Pick<DegradedNodes, 'list'>;
@@ -36,11 +36,11 @@ const backupContract = defineService('scalebus.device-values', {
 });
 
 /** Initial timeout after which another node is tried. It adapts when responses are slow. */
-const answerMs = 1000;
+const responseTimeoutMs = 1000;
 /**
  * Total time for which a round waits for a slow node when there is no other to try. A report can wait for two rounds.
  */
-const patienceMs = 10_000;
+const roundTimeoutMs = 10_000;
 /** Delay before retrying when all nodes have failed. */
 const retryMs = 100;
 /** A node that failed to respond is avoided for this long, unless there is no other. */
@@ -91,8 +91,8 @@ export class ValueBackups {
   readonly held: HeldValues;
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
-  readonly #durablePublisher: BackupWays['durablePublisher'];
-  readonly #degraded: BackupWays['degraded'];
+  readonly #durablePublisher: BackupDeps['durablePublisher'];
+  readonly #degraded: BackupDeps['degraded'];
   readonly #client;
   readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
@@ -104,7 +104,7 @@ export class ValueBackups {
    * The nodes that may hold updates, keyed by name and epoch. Stale updates must not stay there, because they would
    * bring removed devices back.
    */
-  readonly #asked = new Map<string, string>();
+  readonly #possibleBackups = new Map<string, string>();
   #round = 0;
   /**
    * Timeout before another node is tried. It adapts, because a new backup needs all values, which only adds load if the
@@ -125,10 +125,10 @@ export class ValueBackups {
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredUpdates) {
-    const { rpc, durablePublisher, degraded } = ways;
+  constructor(context: DirectoryContext, deps: BackupDeps, held: HeldValues, unstored: UnstoredUpdates) {
+    const { rpc, durablePublisher, degraded } = deps;
     this.#context = context;
-    this.#timeout = new AdaptiveTimeout(context.clock, answerMs);
+    this.#timeout = new AdaptiveTimeout(context.clock, responseTimeoutMs);
     this.#rpc = rpc;
     this.#durablePublisher = durablePublisher;
     this.#degraded = degraded;
@@ -141,7 +141,7 @@ export class ValueBackups {
         // An earlier release times out after a second and has no log of its own, so it must not wait for this disk.
         hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news), skipsSync: true }),
         holdEncoded: (given) => held.hold(given),
-        activity: (asked) => held.activityOf(asked.name, asked),
+        activity: (requested) => held.activityOf(requested.name, requested),
       },
       { id: 'node' },
     );
@@ -153,7 +153,7 @@ export class ValueBackups {
    */
   cover(name: string, lingers = false): Promise<boolean> {
     this.#changed.add(name);
-    return this.#plan(lingers);
+    return this.#scheduleRound(lingers);
   }
 
   /** Lets the backups drop a device, because its record is up to date or the device is gone. */
@@ -163,7 +163,7 @@ export class ValueBackups {
 
   onMembersChanged(): void {
     this.held.onMembersChanged();
-    if (this.#sent.size > 0) void this.#plan();
+    if (this.#sent.size > 0) void this.#scheduleRound();
   }
 
   /**
@@ -171,20 +171,20 @@ export class ValueBackups {
    * rejects.
    */
   async findActivity(name: string, { removed, entryRevision }: DeviceMarks, silent?: string): Promise<Activity> {
-    const question = { name, removed, entryRevision };
-    const own = this.held.activityOf(name, question);
-    const asked = this.#rpc
+    const query = { name, removed, entryRevision };
+    const own = this.held.activityOf(name, query);
+    const requested = this.#rpc
       .instances(backupContract)
       .filter(
         ({ node, service }) => node !== this.#context.self.name && node !== silent && 'activity' in service.methods,
       )
       .map(({ node }) =>
-        this.#client.activity(question, { node, timeoutMs: answerMs }).catch((error: unknown) => {
+        this.#client.activity(query, { node, timeoutMs: responseTimeoutMs }).catch((error: unknown) => {
           reportRetry(this.#context, error);
           return noActivity;
         }),
       );
-    return (await Promise.all(asked)).reduce((sum, one) => mergeActivity(sum, one), own);
+    return (await Promise.all(requested)).reduce((sum, one) => mergeActivity(sum, one), own);
   }
 
   stop(): void {
@@ -192,7 +192,7 @@ export class ValueBackups {
   }
 
   /** Schedules the next round. It is sent with the node's reports, so that it needs no network write of its own. */
-  #plan(lingers = false): Promise<boolean> {
+  #scheduleRound(lingers = false): Promise<boolean> {
     if (this.#next === undefined || (this.#lingers && !lingers)) {
       this.#next ??= new Pending();
       this.#lingers = lingers;
@@ -231,9 +231,9 @@ export class ValueBackups {
   async #send(changed: ReadonlySet<string>): Promise<boolean> {
     const { clock } = this.#context;
     const beganMs = clock.now();
-    const untilMs = beganMs + patienceMs;
+    const untilMs = beganMs + roundTimeoutMs;
     const hasOthers = this.#listOthers().length > 0;
-    const firstMs = hasOthers ? this.#timeout.at(beganMs) : patienceMs;
+    const firstMs = hasOthers ? this.#timeout.at(beganMs) : roundTimeoutMs;
     for (let timeoutMs = firstMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
       // Fail if all peers have disappeared in the meantime, because this node may be partitioned.
@@ -265,32 +265,32 @@ export class ValueBackups {
       // batch.
       let first: Changes | undefined;
       const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
-      const answered = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
-      const isCovered = !answered.includes(false);
-      this.#backups = backups.filter((_, at) => answered[at]);
-      this.#synced = backups.filter((_, at) => answered[at] === true && requests[at]?.skipsSync === false);
+      const succeeded = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
+      const isCovered = !succeeded.includes(false);
+      this.#backups = backups.filter((_, at) => succeeded[at]);
+      this.#synced = backups.filter((_, at) => succeeded[at] === true && requests[at]?.skipsSync === false);
       this.hasBackup = isCovered && (nodes[0] !== self.name || members.size <= 1);
       if (isCovered) return true;
-      for (const node of nodes.filter((_, at) => !answered[at])) failed.add(node);
+      for (const node of nodes.filter((_, at) => !succeeded[at])) failed.add(node);
     }
     return false;
   }
 
   /** Notifies the nodes that are no longer backups to drop what they hold. No report waits for this. */
   #dismissOthers(): void {
-    for (const [name, node] of this.#asked) {
+    for (const [name, node] of this.#possibleBackups) {
       if (this.#backups.includes(name)) continue;
-      this.#asked.delete(name);
+      this.#possibleBackups.delete(name);
       if (this.#context.members.has(node) && name === this.#nameOf(node)) void this.#dismiss(name, node);
     }
   }
 
   async #dismiss(name: string, node: string): Promise<void> {
     try {
-      await this.#call({ node, skipsSync: true, timeoutMs: answerMs }, { news: [], stored: [] }, true);
+      await this.#call({ node, skipsSync: true, timeoutMs: responseTimeoutMs }, { news: [], stored: [] }, true);
     } catch (error) {
       reportRetry(this.#context, error);
-      this.#asked.set(name, node);
+      this.#possibleBackups.set(name, node);
       this.#retrySoon();
     }
   }
@@ -298,9 +298,9 @@ export class ValueBackups {
   #retrySoon(): void {
     if (this.#isRetryPlanned || this.#isStopped) return;
     this.#isRetryPlanned = true;
-    void sleep(this.#context.clock, answerMs).then(() => {
+    void sleep(this.#context.clock, responseTimeoutMs).then(() => {
       this.#isRetryPlanned = false;
-      return this.#plan();
+      return this.#scheduleRound();
     });
   }
 
@@ -324,7 +324,7 @@ export class ValueBackups {
   async #sendTo(request: Request, { calls, isWhole, get }: Batches): Promise<boolean> {
     const { clock } = this.#context;
     const { node, skipsSync } = request;
-    this.#asked.set(this.#nameOf(node), node);
+    this.#possibleBackups.set(this.#nameOf(node), node);
     try {
       for (let at = 1; at <= calls; at += 1) {
         const updates = get(at - 1);

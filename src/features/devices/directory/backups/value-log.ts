@@ -76,7 +76,7 @@ export class ValueLog {
   takeFound(): readonly HeldUpdates[] {
     const found = [...this.#found.values()];
     this.#found.clear();
-    if (found.length > 0) this.#planCompaction();
+    if (found.length > 0) this.#scheduleCompaction();
     return found;
   }
 
@@ -92,7 +92,7 @@ export class ValueLog {
   ): Promise<void> {
     let source = this.#sources.get(changed);
     if (source === undefined) this.#sources.set(changed, (source = this.#lastSource += 1));
-    this.#planCompaction();
+    this.#scheduleCompaction();
     await this.#append([source, dropped, updates], durability);
   }
 
@@ -131,12 +131,12 @@ export class ValueLog {
     }
   }
 
-  #planCompaction(): void {
+  #scheduleCompaction(): void {
     this.#alarm.set(this.#context.clock.now() + compactMs);
   }
 
   async #compact(): Promise<void> {
-    if (this.#isCompacting) return this.#planCompaction();
+    if (this.#isCompacting) return this.#scheduleCompaction();
     this.#isCompacting = true;
     try {
       const { next } = this.#log;
@@ -147,7 +147,7 @@ export class ValueLog {
       this.#log.trim(next);
     } catch (error) {
       reportRetry(this.#context, error);
-      this.#planCompaction();
+      this.#scheduleCompaction();
     }
     this.#isCompacting = false;
   }

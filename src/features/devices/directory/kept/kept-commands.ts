@@ -4,15 +4,15 @@ import { ClusterError } from '../../../../base/errors.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import { dueNowMs } from '../../../../base/time/cautious-time.js';
 import type { DeviceCommandOutcome } from '../../api.js';
-import { canWait, failure } from '../command-outcome.js';
+import { canBeQueued, failure } from '../command-outcome.js';
 import type { CommandSender } from '../command-sender.js';
-import { endedMax, type KeptCommand } from '../device-record.js';
+import { endedMax, type QueuedCommand } from '../device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { beginNote } from '../note-command.js';
 import type { OwnedRecords } from '../owned-records.js';
 
 /** Maximum number of distinct command names in the queue of one device. */
-const keptMax = 16;
+const queuedMax = 16;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
 const longAttemptMs = 900;
 /** Maximum size of a queued command, and of its outcome. */
@@ -38,7 +38,7 @@ interface Delivery {
  * and fails it with `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one
  * with the same name.
  */
-export class KeptCommands {
+export class CommandQueue {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
   readonly #sender: CommandSender;
@@ -52,14 +52,14 @@ export class KeptCommands {
   }
 
   /** Queues a command. Idempotent for the same id. */
-  async keep(name: string, command: KeptCommand): Promise<undefined> {
+  async keep(name: string, command: QueuedCommand): Promise<undefined> {
     const before = this.#records.read(name);
     const { kept = [], ended = [] } = before;
     if (kept.some(({ id }) => id === command.id) || ended.some(([id]) => id === command.id)) return;
     if (this.#sizeOf(command) > bytesMax) {
       throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
     }
-    if (new Set([...kept, command].map((one) => one.name)).size > keptMax || kept.length >= 4 * keptMax) {
+    if (new Set([...kept, command].map((one) => one.name)).size > queuedMax || kept.length >= 4 * queuedMax) {
       throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
     }
     const replaced = kept.findLast((one) => one.name === command.name);
@@ -121,7 +121,7 @@ export class KeptCommands {
     const [first] = kept;
     if (first === undefined) return undefined;
     for (const command of kept) {
-      const outcome = findEnd(command, kept, nowMs);
+      const outcome = findFailure(command, kept, nowMs);
       if (outcome !== undefined) return this.#end(name, command, outcome);
     }
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
@@ -131,7 +131,7 @@ export class KeptCommands {
     // Wait for the CPU budget, because many devices can reply or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.throttle.awaitTurn(weight);
-    if (!canWait(outcome)) return this.#end(name, first, outcome);
+    if (!canBeQueued(outcome)) return this.#end(name, first, outcome);
     // Retry, because a device often reports before it subscribes to its commands.
     await this.#mark(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
@@ -141,19 +141,19 @@ export class KeptCommands {
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 
-  #mark(name: string, command: KeptCommand, marks: Partial<KeptCommand>): Promise<void> {
+  #mark(name: string, command: QueuedCommand, marks: Partial<QueuedCommand>): Promise<void> {
     const before = this.#records.read(name);
-    const kept = before.kept?.map((one) => (one.id === command.id ? { ...one, ...marks } : one));
-    return this.#records.write([{ name, before, after: { ...before, kept } }]);
+    const queued = before.kept?.map((one) => (one.id === command.id ? { ...one, ...marks } : one));
+    return this.#records.write([{ name, before, after: { ...before, kept: queued } }]);
   }
 
-  async #end(name: string, ending: KeptCommand, outcome: DeviceCommandOutcome): Promise<0> {
+  async #end(name: string, ending: QueuedCommand, outcome: DeviceCommandOutcome): Promise<0> {
     const { id, name: command, input } = this.#unpack(ending);
     const before = this.#records.read(name);
-    const kept = before.kept?.filter((one) => one.id !== id);
+    const queued = before.kept?.filter((one) => one.id !== id);
     const stored = this.#fit(name, input, outcome);
     const ended = [...(before.ended ?? []), [id, stored] as const].slice(-endedMax);
-    await this.#records.write([{ name, before, after: { ...before, kept, ended } }]);
+    await this.#records.write([{ name, before, after: { ...before, kept: queued, ended } }]);
     this.#records.announce(name, 'command-result', { id, command, ...outcome });
     beginNote(this.#context, name, { name: command, input, id })?.(outcome);
     return 0;
@@ -170,7 +170,7 @@ export class KeptCommands {
     return failure('unknown-answer', 'the answer was not kept, because the memory of a node is nearly full');
   }
 
-  #unpack(command: KeptCommand): KeptCommand {
+  #unpack(command: QueuedCommand): QueuedCommand {
     return { ...command, input: this.#records.wire.unpack(command.input) };
   }
 
@@ -180,12 +180,16 @@ export class KeptCommands {
 }
 
 /** Returns the failure of a command that will no longer be sent. */
-function findEnd(command: KeptCommand, kept: readonly KeptCommand[], nowMs: number): DeviceCommandOutcome | undefined {
+function findFailure(
+  command: QueuedCommand,
+  queued: readonly QueuedCommand[],
+  nowMs: number,
+): DeviceCommandOutcome | undefined {
   if (command.isSending === true) {
     return failure('unknown-answer', 'the node that sent the command lost the record of the device');
   }
   if (command.isCancelled === true) return cancelled;
-  if (kept.findLast(({ name }) => name === command.name) !== command) {
+  if (queued.findLast(({ name }) => name === command.name) !== command) {
     return failure('replaced', `a newer command ${command.name} was kept`);
   }
   return command.untilMs <= nowMs ? failure('expired', 'the device did not return in time') : undefined;

@@ -4,7 +4,7 @@ import type { ValuePlace } from '../../../../state/placement/api.js';
 import type { OwnedRecords } from '../owned-records.js';
 import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
-import { findPlaceAfter } from './sorted-names.js';
+import { findIndexAfter } from './sorted-names.js';
 
 /** Sorting all names takes several times as long as scanning them, so it is spread over this many searches. */
 const sortingSearches = 16;
@@ -45,12 +45,12 @@ export class NameSearch {
     let sortsLeft = Math.ceil(this.#tokens.size / sortingSearches);
     for (const slot of this.#tokens.keys()) {
       if (sieve.shouldYield) await this.#throttle.awaitTurn(sieve.takeWork());
-      if (!this.#keeps(slot)) continue;
-      const near = this.#findNear(slot, first);
-      if (near === undefined) await this.#walk(slot, first);
-      else if (near.length > 0) await this.#lookUp(slot, near, first);
+      if (!this.#isStillOwned(slot)) continue;
+      const candidates = this.#findCandidates(slot, first);
+      if (candidates === undefined) await this.#walk(slot, first);
+      else if (candidates.length > 0) await this.#lookUp(slot, candidates, first);
       // Sorting saves work only for a search that fills its page.
-      if (sortsLeft === 0 || !first.isFull || names.find(slot) !== undefined || !this.#keeps(slot)) continue;
+      if (sortsLeft === 0 || !first.isFull || names.find(slot) !== undefined || !this.#isStillOwned(slot)) continue;
       sortsLeft -= 1;
       sieve.addWork(names.prepare(slot) / sortedPerDevice);
     }
@@ -61,11 +61,11 @@ export class NameSearch {
    * Returns the names of a slot that are within the current bounds, or `undefined` if scanning all its records is
    * faster.
    */
-  #findNear(slot: number, { after, end }: FirstNames): readonly string[] | undefined {
+  #findCandidates(slot: number, { after, end }: FirstNames): readonly string[] | undefined {
     const sorted = this.#records.names.find(slot);
     if (sorted === undefined) return undefined;
-    const from = findPlaceAfter(sorted, after);
-    const to = end === undefined ? sorted.length : findPlaceAfter(sorted, end);
+    const from = findIndexAfter(sorted, after);
+    const to = end === undefined ? sorted.length : findIndexAfter(sorted, end);
     return this.#sieve.needsRecords && lookUpCost * (to - from) > sorted.length ? undefined : sorted.slice(from, to);
   }
 
@@ -108,10 +108,10 @@ export class NameSearch {
   /** Waits for the CPU budget. Resolves with false if the slot has moved in the meantime. */
   async #pause(slot: number): Promise<boolean> {
     await this.#throttle.awaitTurn(this.#sieve.takeWork());
-    return this.#keeps(slot);
+    return this.#isStillOwned(slot);
   }
 
-  #keeps(slot: number): boolean {
+  #isStillOwned(slot: number): boolean {
     const { role } = this.#records;
     if (role.isServing(slot) && role.tokenOf(slot) === this.#tokens.get(slot)) return true;
     this.excludeSlot(slot);

@@ -19,7 +19,7 @@ const comparedPerDevice = 49_152;
 const searchedBytesMax = 500_000;
 const patternBytesMax = 16;
 /** MessagePack begins a short string with this byte plus its length. */
-const shortTextByte = 0xa0;
+const shortStringByte = 0xa0;
 const lowerCaseBit = 0x20;
 /**
  * Letters whose upper and lower case differ in more than `lowerCaseBit`. `i` and `k` are included, because they are
@@ -53,7 +53,7 @@ export class RecordSieve {
   readonly #devices: ReadonlySet<string> | undefined;
   /** Strings that a record must contain: the values of labels, and the parent. */
   readonly #values: readonly Pattern[];
-  readonly #wanted: Pattern | undefined;
+  readonly #desiredPattern: Pattern | undefined;
   readonly #scopeNames: ReadonlySet<string>;
   readonly #scopePrefixes: readonly string[];
   readonly #scopeValues: readonly Pattern[];
@@ -71,7 +71,7 @@ export class RecordSieve {
     this.#state = state;
     this.#devices = devices && new Set(devices);
     this.#values = [...Object.values(labels), ...(parent === undefined ? [] : [parent])].map(toPattern);
-    this.#wanted = wanted && toPattern(wanted);
+    this.#desiredPattern = wanted && toPattern(wanted);
     this.#scopeNames = new Set(names);
     this.#scopePrefixes = names.filter((name) => name.endsWith('*')).map((name) => name.slice(0, -1));
     this.#scopeValues = scope.filter(isLabelSelector).map((one) => toPattern(one.slice(one.indexOf('=') + 1)));
@@ -97,7 +97,7 @@ export class RecordSieve {
     const state = this.#state;
     if (state !== undefined && (readState(bytes.block, bytes.start) ?? state) !== state) return false;
     if (bytes.length * (1 + this.#values.length + this.#scopeValues.length) > searchedBytesMax) return true;
-    if (isCurrent && this.#wanted !== undefined && !this.#has(bytes, this.#wanted)) return false;
+    if (isCurrent && this.#desiredPattern !== undefined && !this.#has(bytes, this.#desiredPattern)) return false;
     for (const value of this.#values) if (!this.#has(bytes, value)) return false;
     return this.#passesSearch(name, bytes) && this.#passesScope(name, bytes);
   }
@@ -174,7 +174,7 @@ function findPrefix({ product, scope = [] }: ScopedQuery): string {
 function toPattern(value: string): Pattern {
   const bytes = textToBytes(isWellFormed(value) ? value : '');
   const isShort = bytes.length === value.length && bytes.length < patternBytesMax;
-  return bytesToPattern(isShort ? Uint8Array.of(shortTextByte + bytes.length, ...bytes) : bytes, 0);
+  return bytesToPattern(isShort ? Uint8Array.of(shortStringByte + bytes.length, ...bytes) : bytes, 0);
 }
 
 /** Creates a case-insensitive pattern from the longest part of a search string that has no irregular letter. */

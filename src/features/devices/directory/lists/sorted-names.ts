@@ -27,7 +27,7 @@ export class SortedNames {
   add(slot: number, name: string): void {
     const names = this.#bySlot.get(slot);
     if (names === undefined) return;
-    const place = findPlaceAfter(names, name);
+    const place = findIndexAfter(names, name);
     if (names[place - 1] !== name) names.splice(place, 0, name);
   }
 
@@ -38,7 +38,7 @@ export class SortedNames {
 }
 
 /** Binary search for the number of sorted names that are less than or equal to `name`. */
-export function findPlaceAfter(names: readonly string[], name: string): number {
+export function findIndexAfter(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;
   while (low < high) {

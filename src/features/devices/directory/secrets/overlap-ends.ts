@@ -15,7 +15,7 @@ export interface DeviceOverlap extends Overlap {
 }
 
 /** Closes this node's connections with old secrets when their overlap expires. It does not depend on other nodes. */
-export class OverlapEnds {
+export class OverlapTimers {
   /** Called to revoke the logins of a device, except those with a secret issued at or after `sinceMs`. */
   onEnd: (overlap: DeviceOverlap) => void = () => undefined;
   readonly #clock: Clock;

@@ -51,13 +51,13 @@ export type Refusal = 'malformed' | 'timedOut' | 'notAuthorized' | 'overloaded' 
 type Counter = Refusal | 'connections' | 'clients' | 'accepted' | 'received' | 'sent' | 'dropped' | 'repeated';
 
 /** The reason that is logged for a message dropped while `paused` is set. */
-export const pausedText = 'the listener is paused';
+export const pausedMessage = 'the listener is paused';
 
 /**
  * Byte budget of unauthenticated connections. It is larger than on other ports, because the first request of an HTTP
  * device also contains its report.
  */
-const strangerBytesMax = 64 * 1024 * 1024;
+const unauthenticatedBytesMax = 64 * 1024 * 1024;
 
 /** The admission of every client if the listener has no `authenticate` hook. */
 export const admitAll: Admission & { kind: 'admitted' } = { kind: 'admitted', allows: () => true };
@@ -83,7 +83,7 @@ export class ComponentContext {
     requestsFailed: 0,
   };
   readonly #log: LimitedLog;
-  readonly #strangers: UnauthenticatedLimit;
+  readonly #unauthenticated: UnauthenticatedLimit;
   #settings: ComponentSettings;
 
   constructor(parts: UnauthenticatedLimitDeps & { readonly random: Random }, settings: ComponentSettings) {
@@ -91,8 +91,8 @@ export class ComponentContext {
     this.random = forkNext(parts.random, 'listener');
     this.#log = new LimitedLog(parts.logger, parts.clock);
     this.#settings = settings;
-    const readBytesMax = (): number => Math.max(strangerBytesMax, 2 * this.#settings.messageBytesMax);
-    this.#strangers = new UnauthenticatedLimit(parts, {
+    const readBytesMax = (): number => Math.max(unauthenticatedBytesMax, 2 * this.#settings.messageBytesMax);
+    this.#unauthenticated = new UnauthenticatedLimit(parts, {
       port: 'devices',
       get extraBytesMax() {
         return readBytesMax();
@@ -112,7 +112,7 @@ export class ComponentContext {
   /** Counts and logs a refusal or failure. */
   report(refusal: Refusal, remote: string, reason: string): void {
     this.counters[refusal] += 1;
-    this.#log.warn(texts[refusal], { remote, reason });
+    this.#log.warn(logMessages[refusal], { remote, reason });
   }
 
   /** Counts and logs messages that do not reach the gateway. */
@@ -137,25 +137,25 @@ export class ComponentContext {
     const { remote } = connection;
     const { connections } = this.counters;
     const { clientsMax, authenticate, needsLogin = false } = this.#settings;
-    const madeSpace = connections >= clientsMax && this.#strangers.makeSpace(remote);
+    const madeSpace = connections >= clientsMax && this.#unauthenticated.makeSpace(remote);
     if (!madeSpace && !this.hasCapacity(connections, remote)) return undefined;
     const drop = (): void => {
       this.counters.overloaded += 1;
       connection.destroy();
     };
-    const stranger = this.#strangers.enter({ remote, drop });
-    if (stranger === undefined || needsLogin || authenticate !== undefined) return stranger;
+    const unauthenticated = this.#unauthenticated.enter({ remote, drop });
+    if (unauthenticated === undefined || needsLogin || authenticate !== undefined) return unauthenticated;
     // Without logins every sender is a device, and its first messages may be as large as later ones, so their bytes are
     // not counted.
-    return { addReceivedBytes: () => stranger.addReceivedBytes(1), leave: () => stranger.leave() };
+    return { addReceivedBytes: () => unauthenticated.addReceivedBytes(1), leave: () => unauthenticated.leave() };
   }
 
   /** Calls the `authenticate` hook with a timeout. Reports a refusal, and never rejects. */
   async admit(attempt: ConnectAttempt): Promise<Admission> {
     const { authenticate = () => admitAll, connectTimeoutMs } = this.#settings;
     try {
-      const asked = Promise.resolve(authenticate(attempt));
-      const admission = await within(this.clock, connectTimeoutMs, asked, () => new Error('it took too long'));
+      const pending = Promise.resolve(authenticate(attempt));
+      const admission = await within(this.clock, connectTimeoutMs, pending, () => new Error('it took too long'));
       if (admission.kind === 'admitted') return { ...admission, allows: this.#guard(admission.allows, attempt) };
       this.report('notAuthorized', attempt.remote, admission.reason);
       return { kind: 'refused', reason: admission.reason };
@@ -169,8 +169,8 @@ export class ComponentContext {
     return (device) => {
       try {
         // A function that is async by mistake returns a promise, which must not count as true.
-        const answer: unknown = allows(device);
-        return answer === true;
+        const result: unknown = allows(device);
+        return result === true;
       } catch (error) {
         this.report('notAuthorized', remote, `allows failed: ${errorText(error)}`);
         return false;
@@ -184,7 +184,7 @@ export function isAccepted(outcome: MessageOutcome): boolean {
   return outcome === 'taken' || outcome === 'no-subscribers';
 }
 
-const texts: Readonly<Record<Refusal, string>> = {
+const logMessages: Readonly<Record<Refusal, string>> = {
   malformed: 'a device broke the rules of its transport',
   timedOut: 'a device took too long',
   notAuthorized: 'a device was not admitted',

@@ -3,7 +3,7 @@ import { ClusterError } from '../../../../base/errors.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   MessageOutcome,
@@ -31,7 +31,7 @@ export interface FrameWire {
   /** Pauses or resumes reading, for backpressure. Undefined if the transport has no connection. */
   readonly setReading?: (isReading: boolean) => void;
   /** Called once. */
-  close(end: ClientEnd): void;
+  close(end: DisconnectReason): void;
 }
 
 /**
@@ -63,10 +63,10 @@ export class FrameClient implements DeviceClient {
   /** The gateway has accepted a message or a subscription of this client. */
   #isKnown = false;
   /** A message was accepted since the last `proceed`, so the idle timeout must be reset. */
-  #isFresh = false;
+  #hasNewActivity = false;
   #isClosed = false;
   /** Set when the transport has ended. The client closes once the backlog is delivered. */
-  #end: ClientEnd | undefined;
+  #end: DisconnectReason | undefined;
 
   constructor(context: ComponentContext, wire: FrameWire) {
     this.#context = context;
@@ -123,7 +123,7 @@ export class FrameClient implements DeviceClient {
     this.#context.counters.sent += 1;
   }
 
-  close(end: ClientEnd): void {
+  close(end: DisconnectReason): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#idle.stop();
@@ -162,7 +162,7 @@ export class FrameClient implements DeviceClient {
    * Called when no more frames will arrive. A device may close immediately after sending, so queued frames are still
    * delivered.
    */
-  onEnd(end: ClientEnd): void {
+  onEnd(end: DisconnectReason): void {
     this.#end ??= end;
     this.proceed();
   }
@@ -173,8 +173,8 @@ export class FrameClient implements DeviceClient {
     if (!paused) this.#deliverBacklog();
     if (this.#isClosed) return;
     // A datagram client outlives its device's `onlineForMs`, so that the device goes offline as silent first.
-    if (this.#isFresh) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
-    this.#isFresh = false;
+    if (this.#hasNewActivity) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
+    this.#hasNewActivity = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;
     if (isReading !== this.#isReading) this.#wire.setReading?.(isReading);
     this.#isReading = isReading;
@@ -211,7 +211,7 @@ export class FrameClient implements DeviceClient {
     if (isAccepted(outcome)) {
       if (!this.#isKnown) this.#wire.stranger?.leave();
       this.#isKnown = true;
-      this.#isFresh = true;
+      this.#hasNewActivity = true;
     } else if (this.onlineForMs === undefined) {
       if (outcome === 'retry') this.close('overloaded');
       // Stray datagrams must not fill the table of senders.

@@ -17,7 +17,7 @@ export class IdleTimer {
   /** Sets the deadline to `durationMs` from now. */
   allow(durationMs: number): void {
     this.#deadline = after(this.#clock.now(), durationMs);
-    if (this.#deadline < this.#timerAt) this.#plan(this.#deadline);
+    if (this.#deadline < this.#timerAt) this.#schedule(this.#deadline);
   }
 
   /** Stops the timer permanently. Later calls of `allow` do nothing. */
@@ -26,12 +26,12 @@ export class IdleTimer {
     this.#timerAt = -Infinity;
   }
 
-  #plan(at: MonotonicMs): void {
+  #schedule(at: MonotonicMs): void {
     this.#cancel?.();
     this.#timerAt = at;
     this.#cancel = whenOverdue(this.#clock, at, () => {
       this.#timerAt = Infinity;
-      if (this.#deadline !== undefined && this.#deadline > at) this.#plan(this.#deadline);
+      if (this.#deadline !== undefined && this.#deadline > at) this.#schedule(this.#deadline);
       else this.#onIdle();
     });
   }

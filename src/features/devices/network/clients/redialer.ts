@@ -3,15 +3,15 @@ import { after, type CancelTimer } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/errors.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
-import type { ClientEnd, NetworkComponent } from '../../api/device.js';
+import type { DisconnectReason, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
 
 /** Runs a protocol on a new connection. It must call `onEnd` once, with the reason, when the connection has ended. */
-export type Converse = (connection: Connection, accept: Accept, onEnd: (why: string) => void) => Conversation;
+export type ConnectionHandler = (connection: Connection, accept: Accept, onEnd: (why: string) => void) => Conversation;
 
 /** The protocol session on one connection. */
 export interface Conversation {
-  close(end: ClientEnd): void;
+  close(end: DisconnectReason): void;
 }
 
 /** The address that a component connects to, and the protocol that it runs there. */
@@ -19,7 +19,7 @@ export interface DialTarget {
   readonly kind: string;
   readonly address: Address;
   readonly connections: Pick<Connections, 'dial'>;
-  readonly converse: Converse;
+  readonly converse: ConnectionHandler;
 }
 
 /**
@@ -33,10 +33,10 @@ export class Redialer implements NetworkComponent {
   readonly #target: DialTarget;
   #accept: Accept | undefined;
   #conversation: Conversation | undefined;
-  #cancelPause: CancelTimer | undefined;
+  #cancelRetry: CancelTimer | undefined;
   #isDialing = false;
   /** Consecutive retries, which determine the backoff. Reset when a connection has lasted for `backoffMaxMs`. */
-  #pauses = 0;
+  #retries = 0;
 
   constructor(context: ComponentContext, target: DialTarget) {
     this.kind = target.kind;
@@ -61,13 +61,13 @@ export class Redialer implements NetworkComponent {
     return { ...this.#context.counters, connections: this.#conversation === undefined ? 0 : 1 };
   }
 
-  #isWanted(): boolean {
+  #shouldConnect(): boolean {
     return this.#accept !== undefined && !this.#context.settings.paused;
   }
 
   #refresh(): void {
-    this.#cancelPause?.();
-    if (!this.#isWanted()) this.#conversation?.close('stopping');
+    this.#cancelRetry?.();
+    if (!this.#shouldConnect()) this.#conversation?.close('stopping');
     else if (!this.#isDialing && this.#conversation === undefined) void this.#dial();
   }
 
@@ -78,22 +78,22 @@ export class Redialer implements NetworkComponent {
     const connection = await connections.dial(address, { timeoutMs: settings.connectTimeoutMs }).catch(errorText);
     this.#isDialing = false;
     if (typeof connection === 'string') return this.#retry(connection);
-    if (this.#accept === undefined || !this.#isWanted()) return connection.destroy();
+    if (this.#accept === undefined || !this.#shouldConnect()) return connection.destroy();
     const since = clock.now();
     this.#conversation = converse(connection, this.#accept, (why) => {
       this.#conversation = undefined;
-      if (clock.now() - since >= backoff.backoffMaxMs) this.#pauses = 0;
+      if (clock.now() - since >= backoff.backoffMaxMs) this.#retries = 0;
       this.#retry(why);
     });
   }
 
   #retry(why: string): void {
-    if (!this.#isWanted()) return;
+    if (!this.#shouldConnect()) return;
     const { clock, random } = this.#context;
     this.#context.report('dialsFailed', addressToText(this.local), why);
-    const pauseMs = retryDelayMs(backoff, this.#pauses, random);
-    this.#pauses += 1;
-    this.#cancelPause = clock.setTimer(after(clock.now(), pauseMs), () => this.#refresh());
+    const pauseMs = retryDelayMs(backoff, this.#retries, random);
+    this.#retries += 1;
+    this.#cancelRetry = clock.setTimer(after(clock.now(), pauseMs), () => this.#refresh());
   }
 }
 

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../base/errors.js';
 import type { TurnBudget } from '../../../../base/time/turn-budget.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   MessageOutcome,
@@ -12,7 +12,7 @@ import { admitAll, type ComponentContext } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
 
 /** Fixed cost of a message in the budget of an event loop turn, in addition to its payload. */
-const messageBytes = 512;
+const messageOverheadBytes = 512;
 /** Max total cost of the messages of one listener that wait for a later turn of the event loop. */
 const waitingBytesMax = 33_554_432;
 
@@ -72,7 +72,7 @@ export class RequestClient implements DeviceClient {
    * Only forces a new check of the credentials. There is no connection to close, and other devices may share the
    * credentials.
    */
-  close(end?: ClientEnd): void {
+  close(end?: DisconnectReason): void {
     this.admittedUntil = 0;
     // End the polls only for a per-device login. A whole fleet may share any other login, and must not poll again
     // whenever one device is kicked.
@@ -87,7 +87,7 @@ export class RequestClient implements DeviceClient {
 
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     this.#context.counters.received += 1;
-    const cost = messageBytes + message.payload.length;
+    const cost = messageOverheadBytes + message.payload.length;
     if (this.#budget.take(cost)) return this.#handOver(message);
     if (this.#budget.waitingCost < waitingBytesMax) return this.#budget.runLater(cost, () => this.#handOver(message));
     this.#context.reportDrop(this.remote, 'too many messages wait to be read; send them more slowly');
@@ -105,7 +105,7 @@ export class RequestClient implements DeviceClient {
     return outcome === 'granted' ? 'taken' : outcome;
   }
 
-  end(end: ClientEnd): void {
+  end(end: DisconnectReason): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     this.#idle.stop();

@@ -3,7 +3,7 @@ import { textToBytes } from '../../../../base/text.js';
 import { TurnBudget } from '../../../../base/time/turn-budget.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type { Admission, ConnectAttempt } from '../../api/device.js';
-import { type Accept, type ComponentContext, pausedText } from './component-context.js';
+import { type Accept, type ComponentContext, pausedMessage } from './component-context.js';
 import { RequestClient } from './request-client.js';
 
 /** The address and the credentials of the sender of a request. */
@@ -27,7 +27,7 @@ export class RequestClients {
   readonly #accept: Accept;
   readonly #clients = new Map<string, RequestClient>();
   readonly #budget: TurnBudget;
-  #asking = 0;
+  #pendingAdmissions = 0;
   #isStopped = false;
 
   constructor(context: ComponentContext, accept: Accept) {
@@ -40,7 +40,7 @@ export class RequestClients {
     const { settings, clock } = this.#context;
     const { remote, user, password, isToken, certificate } = credentials;
     if (settings.paused) {
-      this.#context.reportDrop(remote, pausedText);
+      this.#context.reportDrop(remote, pausedMessage);
       return 'retry';
     }
     if ((user?.length ?? 0) > userLengthMax) {
@@ -54,7 +54,7 @@ export class RequestClients {
     const key = JSON.stringify([user, password, isToken, certificate, host]);
     const known = this.#clients.get(key);
     if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
-    return this.#context.hasCapacity(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';
+    return this.#context.hasCapacity(this.#pendingAdmissions, remote) ? this.#admit(key, credentials) : 'overloaded';
   }
 
   stop(): void {
@@ -63,9 +63,9 @@ export class RequestClients {
   }
 
   async #admit(key: string, credentials: Credentials): Promise<FoundClient> {
-    this.#asking += 1;
+    this.#pendingAdmissions += 1;
     const admission = await this.#context.admit(credentialsToAttempt(credentials));
-    this.#asking -= 1;
+    this.#pendingAdmissions -= 1;
     if (admission.kind === 'refused') {
       if (admission.reason !== 'unavailable') this.#clients.get(key)?.end('not-authorized');
       return refusalToOutcome(admission);

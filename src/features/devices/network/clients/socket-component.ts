@@ -13,8 +13,8 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/strange
 export interface ConnectionService {
   /** Clients that reconnect when they lose their connection. */
   readonly clients?: ReadonlySet<DeviceClient>;
-  /** The service MUST call `leave` on `stranger` when the client has logged in or disconnected. */
-  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void;
+  /** The service MUST call `leave` on `unauthenticated` when the client has logged in or disconnected. */
+  onConnection(connection: Connection, unauthenticated: UnauthenticatedConnection): void;
   stop(): void;
 }
 
@@ -65,9 +65,9 @@ export class SocketComponent implements NetworkComponent {
     const service = plan.serve(accept);
     this.#service = service;
     this.#socket = await plan.connections.listen(plan.address, (connection) => {
-      const stranger = this.#service === undefined ? undefined : context.enter(connection);
-      if (stranger === undefined) connection.destroy();
-      else service.onConnection(connection, stranger);
+      const unauthenticated = this.#service === undefined ? undefined : context.enter(connection);
+      if (unauthenticated === undefined) connection.destroy();
+      else service.onConnection(connection, unauthenticated);
     });
   }
 
@@ -88,7 +88,7 @@ export class SocketComponent implements NetworkComponent {
     await this.#socket?.close();
     if (service === undefined) return;
     if ('clients' in service && 'isLeaving' in this.#plan && this.#plan.isLeaving()) {
-      await this.#moveAway(service.clients);
+      await this.#disconnectGradually(service.clients);
     }
     service.stop();
   }
@@ -97,7 +97,7 @@ export class SocketComponent implements NetworkComponent {
    * Disconnects the clients in batches over at most five seconds, so that they do not all reconnect to the other nodes
    * at the same time.
    */
-  async #moveAway(clients: ReadonlySet<DeviceClient>): Promise<void> {
+  async #disconnectGradually(clients: ReadonlySet<DeviceClient>): Promise<void> {
     const { clock } = this.#context;
     const stepSize = Math.max(50, Math.ceil(clients.size / 50));
     for (const [index, client] of [...clients].entries()) {

@@ -1,6 +1,6 @@
 import type { ComponentContext } from '../clients/component-context.js';
 import { ByteWindow } from '../framing/byte-window.js';
-import { type Block, blockOption, type CoapAnswer, numberOption } from './coap-options.js';
+import { type Block, blockOption, type CoapResponse, numberOption } from './coap-options.js';
 import { RecentMap } from './recent-map.js';
 
 /** A body that a client fetches block by block. */
@@ -34,7 +34,7 @@ export class BlockTransfers {
     { key, from }: { readonly key: string; readonly from: string },
     block: Block,
     payload: Uint8Array,
-  ): Uint8Array | CoapAnswer {
+  ): Uint8Array | CoapResponse {
     const body = block.index === 0 ? new ByteWindow() : this.#uploads.get(key);
     const offset = block.index * block.size;
     if (body?.length !== offset) {
@@ -49,13 +49,13 @@ export class BlockTransfers {
     return { code: '2.31', options: [blockOption('Block1', block)] };
   }
 
-  refuseSize(from: string): CoapAnswer {
+  refuseSize(from: string): CoapResponse {
     this.#context.report('malformed', from, `a body has more than ${this.#context.settings.messageBytesMax} bytes`);
     return { code: '4.13', options: [numberOption('Size1', this.#context.settings.messageBytesMax)] };
   }
 
   /** Starts a download. Returns the response with the first block, or with the whole body if it fits. */
-  offer(key: string, download: Download, size: number): CoapAnswer {
+  offer(key: string, download: Download, size: number): CoapResponse {
     if (download.body.length <= size) {
       download.onFetched?.();
       return {
@@ -69,7 +69,7 @@ export class BlockTransfers {
     return this.download(key, { index: 0, hasMore: false, size });
   }
 
-  download(key: string, { index, size }: Block): CoapAnswer {
+  download(key: string, { index, size }: Block): CoapResponse {
     const download = this.#downloads.get(key);
     if (download === undefined || index * size >= download.body.length) return { code: '4.08' };
     const { code, body, tag, format } = download;

@@ -3,11 +3,11 @@ import { after, type CancelTimer } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/errors.js';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
 import type { ComponentContext } from '../clients/component-context.js';
-import { type CoapAnswer, findBlock } from './coap-options.js';
+import { type CoapResponse, findBlock } from './coap-options.js';
 import { RecentMap } from './recent-map.js';
 
 /** Handles a request. It MUST NOT reject. */
-export type ServeCoap = (from: string, request: ParsedPacket) => CoapAnswer | Promise<CoapAnswer>;
+export type ServeCoap = (from: string, request: ParsedPacket) => CoapResponse | Promise<CoapResponse>;
 
 /** The outcome of sending a confirmable message. */
 export type Confirmation = 'acknowledged' | 'reset' | 'silent';
@@ -21,7 +21,7 @@ export class CoapEndpoint {
    * Responses to recent requests, so that a duplicate gets the same response. `open` means that the request is still
    * being handled.
    */
-  readonly #answers: RecentMap<CoapAnswer | 'open'>;
+  readonly #responses: RecentMap<CoapResponse | 'open'>;
   #isStopped = false;
   /** Callbacks of sent confirmable messages that await an ACK or a reset, by address and message id. */
   readonly #unconfirmed = new Map<string, (confirmation: Confirmation) => void>();
@@ -31,7 +31,7 @@ export class CoapEndpoint {
     this.#context = context;
     this.#socket = socket;
     this.#serve = serve;
-    this.#answers = new RecentMap(context.clock, 131_072, exchangeLifeMs);
+    this.#responses = new RecentMap(context.clock, 131_072, exchangeLifetimeMs);
     this.#lastId = context.random.below(0x1_0000);
   }
 
@@ -46,12 +46,12 @@ export class CoapEndpoint {
   }
 
   /** Sends a confirmable message, up to five times. */
-  confirm(to: string, token: Buffer, answer: CoapAnswer): Promise<Confirmation> {
+  confirm(to: string, token: Buffer, response: CoapResponse): Promise<Confirmation> {
     const { clock, random } = this.#context;
     let messageId = this.#nextId();
     while (this.#unconfirmed.has(`${to} ${messageId}`)) messageId = this.#nextId();
     const key = `${to} ${messageId}`;
-    const bytes = generate({ ...toPacket(answer, token, messageId), confirmable: true });
+    const bytes = generate({ ...toPacket(response, token, messageId), confirmable: true });
     return new Promise((resolve) => {
       let cancel: CancelTimer | undefined;
       const finish = (confirmation: Confirmation): void => {
@@ -77,43 +77,43 @@ export class CoapEndpoint {
   #onRequest(from: string, request: ParsedPacket): void {
     // The key includes the token, because a device that restarts may reuse a message id.
     const key = `${from} ${request.messageId} ${request.token.toString('latin1')}`;
-    const known = this.#answers.get(key);
+    const known = this.#responses.get(key);
     if (known !== undefined) {
       this.#context.counters.repeated += 1;
       if (known !== 'open' && request.confirmable) this.#respond(from, request, known);
       return;
     }
-    const finish = (answer: CoapAnswer): void => {
-      if (this.#withholds(request, answer)) return this.#answers.delete(key);
-      this.#answers.set(key, answer);
-      return this.#respond(from, request, answer);
+    const finish = (response: CoapResponse): void => {
+      if (this.#withholds(request, response)) return this.#responses.delete(key);
+      this.#responses.set(key, response);
+      return this.#respond(from, request, response);
     };
-    const answer = this.#serve(from, request);
-    if (!(answer instanceof Promise)) return finish(answer);
-    this.#answers.set(key, 'open');
-    if (!request.confirmable || this.#mustKeepFirst(request)) return void answer.then(finish);
+    const response = this.#serve(from, request);
+    if (!(response instanceof Promise)) return finish(response);
+    this.#responses.set(key, 'open');
+    if (!request.confirmable || this.#mustStoreBeforeAck(request)) return void response.then(finish);
     // If the response is slow, an empty ACK stops the device's retransmissions, and the response follows separately
     // (section 5.2.2).
     const { clock } = this.#context;
-    let onAnswer = finish;
+    let onResponse = finish;
     const cancel = clock.setTimer(after(clock.now(), piggybackMs), () => {
       if (this.#isStopped) return;
-      onAnswer = (late) => this.#respondSeparately(from, request, late);
+      onResponse = (late) => this.#respondSeparately(from, request, late);
       finish(emptyAck);
     });
-    void answer.then((given) => {
+    void response.then((given) => {
       cancel();
-      return onAnswer(given);
+      return onResponse(given);
     });
   }
 
-  #respondSeparately(to: string, request: ParsedPacket, answer: CoapAnswer): void {
+  #respondSeparately(to: string, request: ParsedPacket, response: CoapResponse): void {
     if (this.#isStopped) return;
     // The address of an unauthenticated client can be spoofed, so its response is not retransmitted.
-    if (answer.code === '4.01' || this.#unconfirmed.size >= this.#context.settings.clientsMax) {
-      return this.#respond(to, { ...request, confirmable: false }, answer);
+    if (response.code === '4.01' || this.#unconfirmed.size >= this.#context.settings.clientsMax) {
+      return this.#respond(to, { ...request, confirmable: false }, response);
     }
-    void this.confirm(to, request.token, answer).then((confirmation) => {
+    void this.confirm(to, request.token, response).then((confirmation) => {
       if (confirmation !== 'silent' || this.#isStopped) return undefined;
       return this.#context.report('timedOut', to, 'it did not acknowledge a late response');
     });
@@ -123,7 +123,7 @@ export class CoapEndpoint {
    * Whether the request may be acknowledged only after it is stored. With replication, every ACK of a report, even an
    * empty one, must mean that.
    */
-  #mustKeepFirst({ code }: ParsedPacket): boolean {
+  #mustStoreBeforeAck({ code }: ParsedPacket): boolean {
     return code !== '0.01' && this.#context.settings.withholdsAcks === true;
   }
 
@@ -131,13 +131,17 @@ export class CoapEndpoint {
    * Whether to send no response, so that the device retransmits its report. This excludes block-wise uploads, whose
    * last block cannot be repeated alone.
    */
-  #withholds(request: ParsedPacket, { code }: CoapAnswer): boolean {
+  #withholds(request: ParsedPacket, { code }: CoapResponse): boolean {
     const isReport = request.confirmable && findBlock(request, 'Block1') === undefined;
-    return code === '5.03' && isReport && this.#mustKeepFirst(request);
+    return code === '5.03' && isReport && this.#mustStoreBeforeAck(request);
   }
 
-  #respond(to: string, { confirmable, messageId, token }: ParsedPacket, answer: CoapAnswer): void {
-    const packet = toPacket(answer, answer === emptyAck ? noPayload : token, confirmable ? messageId : this.#nextId());
+  #respond(to: string, { confirmable, messageId, token }: ParsedPacket, response: CoapResponse): void {
+    const packet = toPacket(
+      response,
+      response === emptyAck ? noPayload : token,
+      confirmable ? messageId : this.#nextId(),
+    );
     packet.ack = confirmable;
     this.#socket.send(to, generate(packet));
   }
@@ -149,17 +153,17 @@ export class CoapEndpoint {
 }
 
 /** EXCHANGE_LIFETIME of RFC 7252. */
-const exchangeLifeMs = 247_000;
+const exchangeLifetimeMs = 247_000;
 /**
  * How long to wait for a response that can be piggybacked on the ACK. A device retransmits after two seconds at the
  * earliest.
  */
 const piggybackMs = 1000;
 const headBytesMax = 1024;
-const emptyAck: CoapAnswer = { code: '0.00' };
+const emptyAck: CoapResponse = { code: '0.00' };
 const noPayload = Buffer.alloc(0);
 
-function toPacket({ code, options = [], payload }: CoapAnswer, token: Buffer, messageId: number): Packet {
+function toPacket({ code, options = [], payload }: CoapResponse, token: Buffer, messageId: number): Packet {
   return {
     code,
     token,

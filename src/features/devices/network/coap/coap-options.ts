@@ -1,7 +1,7 @@
 import type { NamedOption, OptionName, ParsedPacket } from 'coap-packet';
 
 /** A response without the fields that come from its request. */
-export interface CoapAnswer {
+export interface CoapResponse {
   readonly code: string;
   readonly options?: readonly NamedOption[];
   readonly payload?: Uint8Array | string | undefined;
@@ -18,7 +18,7 @@ export interface Block {
 export const blockBytesMax = 1024;
 
 /** Returns all values of a repeatable option as strings. */
-export function readTexts({ options }: ParsedPacket, name: OptionName): string[] {
+export function readStrings({ options }: ParsedPacket, name: OptionName): string[] {
   return options.filter((option) => option.name === name).map(({ value }) => value.toString());
 }
 

@@ -15,12 +15,12 @@ import { CoapObserver } from './coap-observer.js';
 import {
   blockBytesMax,
   blockOption,
-  type CoapAnswer,
+  type CoapResponse,
   findBlock,
   findNumber,
   hasUnknownOption,
   numberOption,
-  readTexts,
+  readStrings,
 } from './coap-options.js';
 
 interface Request {
@@ -43,7 +43,7 @@ type Response = NonNullable<TransportMessage['response']>;
 const partBytesMax = 16_384;
 
 /** The negotiated format and block size of a response body. */
-interface Offer extends Pick<Request, 'key' | 'size'> {
+interface BodyEncoding extends Pick<Request, 'key' | 'size'> {
   readonly format: number;
   readonly kind: BodyKind;
 }
@@ -74,17 +74,17 @@ export class CoapService implements DatagramService {
     this.#endpoint.stop();
   }
 
-  #serve(from: string, packet: ParsedPacket): CoapAnswer | Promise<CoapAnswer> {
+  #serve(from: string, packet: ParsedPacket): CoapResponse | Promise<CoapResponse> {
     if (hasUnknownOption(packet)) return { code: '4.02' };
     if (packet.code > put) return { code: '4.05' };
-    const query = readTexts(packet, 'Uri-Query');
+    const query = readStrings(packet, 'Uri-Query');
     const find = (name: string): string | undefined => query.find((one) => one.startsWith(name))?.slice(name.length);
     const { settings } = this.#context;
-    const path = readTexts(packet, 'Uri-Path').join('/');
+    const path = readStrings(packet, 'Uri-Path').join('/');
     const fetch = findNumber(packet, 'Observe') === undefined ? 'fetch' : 'observe';
     const method = packet.code === get ? fetch : 'send';
     const route = settings.findRoute?.({ path, method, findQuery: (name) => find(`${name}=`) }) ?? { topic: path };
-    const serve = (client: FoundClient): CoapAnswer | Promise<CoapAnswer> => {
+    const serve = (client: FoundClient): CoapResponse | Promise<CoapResponse> => {
       if (typeof client === 'string') return refuse(client);
       const key = `${from} ${path}?${query.join('&')}`;
       const block = findBlock(packet, 'Block2');
@@ -97,7 +97,7 @@ export class CoapService implements DatagramService {
     return found instanceof Promise ? found.then(serve) : serve(found);
   }
 
-  #push(request: Request): CoapAnswer | Promise<CoapAnswer> {
+  #push(request: Request): CoapResponse | Promise<CoapResponse> {
     const { packet, client, route } = request;
     const { topic } = route;
     const format = findNumber(packet, 'Content-Format');
@@ -107,16 +107,16 @@ export class CoapService implements DatagramService {
     if ('code' in payload) return payload;
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
     const response: Response = { bytesMax: partBytesMax };
-    const finish = (outcome: MessageOutcome): CoapAnswer => {
+    const finish = (outcome: MessageOutcome): CoapResponse => {
       if (!isAccepted(outcome)) {
         // The sender's address can be spoofed, so an error response is never much larger than its request.
-        const answer = refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (topic.length + bytes.length))));
-        const isForeign =
+        const result = refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (topic.length + bytes.length))));
+        const isUnsupportedFormat =
           outcome === 'payload-invalid' && this.#context.settings.isJson === true && !isReadable(format);
-        return isForeign ? { code: '4.15' } : answer;
+        return isUnsupportedFormat ? { code: '4.15' } : result;
       }
-      const answer = this.#toResponse(request, response);
-      return block === undefined ? answer : withOptions(answer, blockOption('Block1', block));
+      const result = this.#toResponse(request, response);
+      return block === undefined ? result : withOptions(result, blockOption('Block1', block));
     };
     const outcome = client.onMessage({
       topic,
@@ -129,61 +129,71 @@ export class CoapService implements DatagramService {
     return typeof outcome === 'string' ? finish(outcome) : outcome.then(finish);
   }
 
-  #toResponse(request: Request, { body: payload, isBytes }: Response): CoapAnswer {
+  #toResponse(request: Request, { body: payload, isBytes }: Response): CoapResponse {
     const code = request.packet.code === get ? content : '2.04';
     if (payload === undefined || payload.length === 0) return { code };
     if (isBytes === true) {
       // Copy the bytes, so that a larger underlying buffer is not retained while the client fetches the blocks.
       return this.#blocks.offer(request.key, { code, body: new Uint8Array(payload), format: octets }, request.size);
     }
-    const offer = this.#findOffer(request, false);
-    if (offer === undefined) return notAcceptable;
-    const { key, size, format, kind } = offer;
+    const encoding = this.#findEncoding(request, false);
+    if (encoding === undefined) return notAcceptable;
+    const { key, size, format, kind } = encoding;
     const body = writeBody({ topic: '', payload, qos: 0, headers: noHeaders }, format, kind);
     return this.#blocks.offer(key, { code, body, format }, size);
   }
 
-  #findOffer({ packet, key, size }: Request, hasTopic: boolean): Offer | undefined {
+  #findEncoding({ packet, key, size }: Request, hasTopic: boolean): BodyEncoding | undefined {
     const kind = { isJson: this.#context.settings.isJson === true, hasTopic };
     const format = chooseFormat(findNumber(packet, 'Accept'), kind);
     return format === undefined ? undefined : { key, size, format, kind };
   }
 
-  #poll(request: Request): CoapAnswer {
+  #poll(request: Request): CoapResponse {
     const { packet, client, route, key, from } = request;
     const { topic: path } = route;
     const observe = findNumber(packet, 'Observe');
     if (observe !== undefined) this.#observers.get(key)?.end();
     if (observe === 1) return noCommand;
-    const offer = this.#findOffer(request, this.#context.settings.hasTopics && route.isOwnForm !== true);
-    if (offer === undefined) return notAcceptable;
+    const encoding = this.#findEncoding(request, this.#context.settings.hasTopics && route.isOwnForm !== true);
+    if (encoding === undefined) return notAcceptable;
     const outcome = client.onPoll(path);
     if (outcome !== 'taken') return refuse(outcome);
     if (observe === 0) {
       return this.#context.hasCapacity(this.#observers.size, from)
-        ? this.#observe(request, offer)
+        ? this.#observe(request, encoding)
         : refuse('overloaded');
     }
     const command = client.box.take(path);
-    return command === undefined ? noCommand : withOptions(this.#offer(offer, command, command.resolve), notCached);
+    return command === undefined
+      ? noCommand
+      : withOptions(this.#toCommandResponse(encoding, command, command.resolve), notCached);
   }
 
-  #observe({ from, packet, client, route, key }: Request, offer: Offer): CoapAnswer {
+  #observe({ from, packet, client, route, key }: Request, encoding: BodyEncoding): CoapResponse {
     // Copy the token. The packet is a slice of a large buffer, which an observer must not retain.
     const token = Buffer.from(Uint8Array.from(packet.token).buffer);
     const observer = new CoapObserver(this.#context, {
       box: client.box,
       path: route.topic,
       notify: (command, onFetched) =>
-        this.#endpoint.confirm(from, token, this.#toNotification(this.#offer(offer, command, onFetched))),
+        this.#endpoint.confirm(
+          from,
+          token,
+          this.#toNotification(this.#toCommandResponse(encoding, command, onFetched)),
+        ),
       onEnd: () => void this.#observers.delete(key),
     });
     this.#observers.set(key, observer);
     // All notifications have the format of the first response (RFC 7641, section 4.2).
-    return this.#toNotification({ code: content, options: [numberOption('Content-Format', offer.format)] });
+    return this.#toNotification({ code: content, options: [numberOption('Content-Format', encoding.format)] });
   }
 
-  #offer({ key, size, format, kind }: Offer, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
+  #toCommandResponse(
+    { key, size, format, kind }: BodyEncoding,
+    { message }: WaitingCommand,
+    onFetched: () => void,
+  ): CoapResponse {
     return this.#blocks.offer(key, { code: content, body: writeBody(message, format, kind), format, onFetched }, size);
   }
 
@@ -191,17 +201,17 @@ export class CoapService implements DatagramService {
    * Adds the options of a notification. A client registers again when Max-Age has passed, which keeps its device
    * online.
    */
-  #toNotification(answer: CoapAnswer): CoapAnswer {
+  #toNotification(result: CoapResponse): CoapResponse {
     this.#sequence = (this.#sequence + 1) & 0xff_ff_ff;
     const age = Math.ceil(this.#context.settings.onlineForMs / 2000);
-    return withOptions(answer, numberOption('Observe', this.#sequence), numberOption('Max-Age', age));
+    return withOptions(result, numberOption('Observe', this.#sequence), numberOption('Max-Age', age));
   }
 }
 
 const [get, put, content] = ['0.01', '0.03', '2.05'];
-const notAcceptable: CoapAnswer = { code: '4.06' };
+const notAcceptable: CoapResponse = { code: '4.06' };
 const notCached = numberOption('Max-Age', 0);
-const noCommand: CoapAnswer = { code: content, options: [notCached] };
+const noCommand: CoapResponse = { code: content, options: [notCached] };
 const codes: Readonly<Record<string, string>> = {
   'payload-invalid': '4.00',
   'bad-credentials': '4.01',
@@ -209,10 +219,10 @@ const codes: Readonly<Record<string, string>> = {
   'topic-invalid': '4.04',
 };
 
-function refuse(outcome: string, why?: string): CoapAnswer {
+function refuse(outcome: string, why?: string): CoapResponse {
   return { code: codes[outcome] ?? '5.03', payload: why };
 }
 
-function withOptions(answer: CoapAnswer, ...more: readonly NamedOption[]): CoapAnswer {
-  return { ...answer, options: [...(answer.options ?? []), ...more] };
+function withOptions(result: CoapResponse, ...more: readonly NamedOption[]): CoapResponse {
+  return { ...result, options: [...(result.options ?? []), ...more] };
 }

@@ -4,13 +4,13 @@ import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 /** A map whose entries expire after a fixed time. When it is full, it evicts the oldest entry. */
 export class RecentMap<T> {
   readonly #clock: Clock;
-  readonly #lifeMs: number;
+  readonly #ttlMs: number;
   readonly #entries: BoundedMap<string, { readonly value: T; readonly until: number }>;
 
-  constructor(clock: Clock, sizeMax: number, lifeMs: number) {
+  constructor(clock: Clock, sizeMax: number, ttlMs: number) {
     this.#clock = clock;
     this.#entries = new BoundedMap(sizeMax);
-    this.#lifeMs = lifeMs;
+    this.#ttlMs = ttlMs;
   }
 
   get(key: string): T | undefined {
@@ -19,7 +19,7 @@ export class RecentMap<T> {
   }
 
   set(key: string, value: T): void {
-    this.#entries.set(key, { value, until: this.#clock.now() + this.#lifeMs });
+    this.#entries.set(key, { value, until: this.#clock.now() + this.#ttlMs });
   }
 
   delete(key: string): void {

@@ -20,11 +20,11 @@ export class ByteWindow {
 
   add(bytes: Uint8Array): void {
     if (this.#end + bytes.length > this.#buffer.length) {
-      const kept = this.view();
-      this.#buffer = new Uint8Array(2 * kept.length + bytes.length);
-      this.#buffer.set(kept);
+      const existing = this.view();
+      this.#buffer = new Uint8Array(2 * existing.length + bytes.length);
+      this.#buffer.set(existing);
       this.#start = 0;
-      this.#end = kept.length;
+      this.#end = existing.length;
     }
     this.#buffer.set(bytes, this.#end);
     this.#end += bytes.length;

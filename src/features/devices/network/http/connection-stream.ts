@@ -16,10 +16,10 @@ export class ConnectionStream extends Duplex {
   isRejected = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(context: ComponentContext, connection: Connection, stranger: UnauthenticatedConnection) {
+  constructor(context: ComponentContext, connection: Connection, unauthenticated: UnauthenticatedConnection) {
     super({ allowHalfOpen: false, decodeStrings: true });
     this.connection = connection;
-    this.stranger = stranger;
+    this.stranger = unauthenticated;
     this.deadline = new IdleTimer(context.clock, () => {
       if (this.requests > 0) context.report('timedOut', connection.remote, 'a request was not complete in time');
       this.destroy();
@@ -27,12 +27,12 @@ export class ConnectionStream extends Duplex {
     this.deadline.allow(context.settings.firstMessageMs);
     connection.listen({
       onBytes: (bytes) => {
-        stranger.addReceivedBytes(bytes.length);
+        unauthenticated.addReceivedBytes(bytes.length);
         if (!this.destroyed && !this.push(Buffer.from(bytes))) connection.pause();
       },
       onDrain: () => this.#drain(),
       onClosed: (end) => {
-        stranger.leave();
+        unauthenticated.leave();
         if (end === 'ended') this.push(null);
         else this.destroy();
         this.#drain();

@@ -24,13 +24,13 @@ export class HttpFront {
     this.server.on('clientError', (error, stream) => {
       if (!(stream instanceof ConnectionStream) || stream.destroyed) return;
       context.report('malformed', stream.connection.remote, error.message);
-      turnAway(stream, 400);
+      rejectConnection(stream, 400);
     });
   }
 
-  add(connection: Connection, stranger: UnauthenticatedConnection): void {
+  add(connection: Connection, unauthenticated: UnauthenticatedConnection): void {
     const { counters } = this.#context;
-    const stream = new ConnectionStream(this.#context, connection, stranger);
+    const stream = new ConnectionStream(this.#context, connection, unauthenticated);
     counters.connections = this.#streams.add(stream).size;
     stream.once('close', () => {
       this.#streams.delete(stream);
@@ -48,7 +48,7 @@ export class HttpFront {
 }
 
 /** Responds with a status and closes the connection. */
-export function turnAway(stream: ConnectionStream, status: number): void {
+export function rejectConnection(stream: ConnectionStream, status: number): void {
   stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
   stream.isRejected = true;
   stream.destroy();

@@ -17,10 +17,10 @@ import type { ConnectionService } from '../clients/socket-component.js';
 import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
-import { findQuery, HttpFront, pipelinedMax, readCredentials, turnAway } from './http-front.js';
+import { findQuery, HttpFront, pipelinedMax, readCredentials, rejectConnection } from './http-front.js';
 import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 
-type Answer = NonNullable<TransportMessage['response']>;
+type ResponseSlot = NonNullable<TransportMessage['response']>;
 
 interface Exchange {
   readonly stream: ConnectionStream;
@@ -51,8 +51,8 @@ export class HttpService implements ConnectionService {
     });
   }
 
-  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
-    this.#front.add(connection, stranger);
+  onConnection(connection: Connection, unauthenticated: UnauthenticatedConnection): void {
+    this.#front.add(connection, unauthenticated);
   }
 
   stop(): void {
@@ -64,12 +64,12 @@ export class HttpService implements ConnectionService {
     const { stream, request, response } = exchange;
     const { messageBytesMax, firstMessageMs } = this.#context.settings;
     stream.requests += 1;
-    if (stream.requests > pipelinedMax) return this.#turnAway(stream, 429, 'too many requests wait on one connection');
+    if (stream.requests > pipelinedMax) return this.#reject(stream, 429, 'too many requests wait on one connection');
     response.on('finish', () => {
       stream.requests -= 1;
       stream.deadline.allow(firstMessageMs);
     });
-    const refuseSize = (): void => this.#turnAway(stream, 413, `a body has more than ${messageBytesMax} bytes`);
+    const refuseSize = (): void => this.#reject(stream, 413, `a body has more than ${messageBytesMax} bytes`);
     if (Number(request.headers['content-length']) > messageBytesMax) return refuseSize();
     const body = new ByteWindow();
     request.on('data', (chunk: Buffer) =>
@@ -82,10 +82,10 @@ export class HttpService implements ConnectionService {
     });
   }
 
-  #turnAway(stream: ConnectionStream, status: number, why: string): void {
+  #reject(stream: ConnectionStream, status: number, why: string): void {
     if (stream.isRejected) return;
     this.#context.report('malformed', stream.connection.remote, why);
-    turnAway(stream, status);
+    rejectConnection(stream, status);
   }
 
   async #serve(exchange: Exchange, payload: Uint8Array): Promise<void> {
@@ -122,13 +122,13 @@ export class HttpService implements ConnectionService {
     client: RequestClient,
     { topic, payload, format }: Pick<TransportMessage, 'topic' | 'payload' | 'format'>,
   ): Promise<void> {
-    const answer: Answer = {};
-    const outcome = await client.onMessage({ topic, payload, format, qos: 1, headers: noHeaders, response: answer });
-    if (!isAccepted(outcome)) return refuse(response, outcome, answer.why);
-    response.statusCode = answer.body === undefined ? 204 : 200;
-    if (answer.isBytes === true) response.setHeader('content-type', bytesType);
-    else if ((answer.body?.length ?? 0) > 0) this.#nameFormat(response);
-    response.end(answer.body);
+    const result: ResponseSlot = {};
+    const outcome = await client.onMessage({ topic, payload, format, qos: 1, headers: noHeaders, response: result });
+    if (!isAccepted(outcome)) return refuse(response, outcome, result.why);
+    response.statusCode = result.body === undefined ? 204 : 200;
+    if (result.isBytes === true) response.setHeader('content-type', bytesType);
+    else if ((result.body?.length ?? 0) > 0) this.#setContentType(response);
+    response.end(result.body);
   }
 
   /**
@@ -146,11 +146,11 @@ export class HttpService implements ConnectionService {
     for (let offset = 0; stream.writable; offset += downloadPartBytes) {
       stream.deadline.allow(pollMs + firstMessageMs);
       const client = await this.#clients.find(login);
-      const answer: Answer = {};
+      const result: ResponseSlot = {};
       const payload = payloadAt(offset, downloadPartBytes);
-      const message = { topic, payload, qos: 1, headers: noHeaders, response: answer } as const;
+      const message = { topic, payload, qos: 1, headers: noHeaders, response: result } as const;
       const outcome = typeof client === 'string' ? client : await client.onMessage(message);
-      const { body = emptyBytes, fileBytes = 0, why } = answer;
+      const { body = emptyBytes, fileBytes = 0, why } = result;
       if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
         // Once the headers are sent, the only way to signal an error is to truncate the body.
         return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
@@ -163,7 +163,7 @@ export class HttpService implements ConnectionService {
     return undefined;
   }
 
-  #nameFormat(response: ServerResponse): void {
+  #setContentType(response: ServerResponse): void {
     if (this.#context.settings.isJson === true) response.setHeader('content-type', 'application/json');
   }
 
@@ -174,12 +174,12 @@ export class HttpService implements ConnectionService {
     if (outcome !== 'taken') {
       return refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
     }
-    const askedMs = waitMs ?? 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
+    const requestedMs = waitMs ?? 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
     const release = (): void => {
       cancelTimer();
       unwatch();
     };
-    const giveUp = (): void => {
+    const endPoll = (): void => {
       release();
       response.writeHead(waitMs === undefined ? 204 : 408, { 'cache-control': 'no-store' }).end();
     };
@@ -190,7 +190,7 @@ export class HttpService implements ConnectionService {
       const { topic, payload } = command.message;
       // The round trip through `Buffer` replaces lone surrogates, on which `encodeURI` throws.
       const location = encodeURI(Buffer.from(`/${topic}`).toString());
-      this.#nameFormat(response);
+      this.#setContentType(response);
       response.writeHead(200, {
         'cache-control': 'no-store',
         'content-location': location,
@@ -200,12 +200,12 @@ export class HttpService implements ConnectionService {
       command.resolve();
     };
     const cancelTimer = clock.setTimer(
-      after(clock.now(), askedMs >= 0 ? Math.min(askedMs, settings.pollMs) : 0),
-      giveUp,
+      after(clock.now(), requestedMs >= 0 ? Math.min(requestedMs, settings.pollMs) : 0),
+      endPoll,
     );
     // On dismissal, just end the poll. A kicked device may still have a valid password, so only its next request can be
     // refused.
-    const unwatch = client.box.watch(path, { onCommand, onReplaced: giveUp, onDismissed: giveUp });
+    const unwatch = client.box.watch(path, { onCommand, onReplaced: endPoll, onDismissed: endPoll });
     response.once('close', release);
     onCommand();
   }

@@ -3,13 +3,13 @@ import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { ClusterError } from '../../../../base/errors.js';
 import type { Connection } from '../../../../io/transport/connections.js';
-import type { ClientEnd } from '../../api/device.js';
+import type { DisconnectReason } from '../../api/device.js';
 import type { Accept, ComponentContext } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import { type Credentials, credentialsToAttempt } from '../clients/request-clients.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
-import { HttpFront, readCredentials, turnAway } from './http-front.js';
+import { HttpFront, readCredentials, rejectConnection } from './http-front.js';
 import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
 import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
@@ -49,8 +49,8 @@ export class WebSocketService implements ConnectionService {
     return this.#clients;
   }
 
-  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
-    this.#front.add(connection, stranger);
+  onConnection(connection: Connection, unauthenticated: UnauthenticatedConnection): void {
+    this.#front.add(connection, unauthenticated);
   }
 
   stop(): void {
@@ -62,13 +62,13 @@ export class WebSocketService implements ConnectionService {
     const context = this.#context;
     const credentials = readCredentials(request, stream.connection, context.settings.proxies);
     const { origin, host } = request.headers;
-    if (context.settings.paused) return turnAway(stream, 503);
+    if (context.settings.paused) return rejectConnection(stream, 503);
     if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
       context.report('notAuthorized', credentials.remote, `the option origins does not have ${origin.slice(0, 100)}`);
-      return turnAway(stream, 403);
+      return rejectConnection(stream, 403);
     }
     const admission = await context.admit(credentialsToAttempt(credentials));
-    if (admission.kind === 'refused') return turnAway(stream, admission.reason === 'unavailable' ? 503 : 401);
+    if (admission.kind === 'refused') return rejectConnection(stream, admission.reason === 'unavailable' ? 503 : 401);
     this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
@@ -129,7 +129,7 @@ export class WebSocketService implements ConnectionService {
   }
 }
 
-const closeCodes: Partial<Record<ClientEnd, number>> = {
+const closeCodes: Partial<Record<DisconnectReason, number>> = {
   stopping: 1001,
   protocol: 1002,
   'not-authorized': 1008,

@@ -37,7 +37,7 @@ export const tcpFrames: ModbusFrames = {
         return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
       }
       // Skip a late read response entirely, because its values could be mistaken for a header.
-      if (isRead(bytes.subarray(at + 5))) at = end - 1;
+      if (isReadResponse(bytes.subarray(at + 5))) at = end - 1;
     }
     return undefined;
   },
@@ -47,7 +47,7 @@ export const tcpFrames: ModbusFrames = {
 const lateAgeMax = 255;
 
 /** Whether the length in a header matches the byte count of a read response. */
-function isRead([length, , code = 0, count = 0]: Uint8Array): boolean {
+function isReadResponse([length, , code = 0, count = 0]: Uint8Array): boolean {
   return code >= 1 && code <= 4 && length === count + 3;
 }
 
@@ -79,12 +79,12 @@ export const rtuFrames: ModbusFrames = {
  * request.
  */
 function findRtuSize({ body }: ModbusRequest, [, code, count]: Uint8Array): number | undefined {
-  const asked = body[0] ?? 0;
-  if (code === asked + 0x80) return 5;
-  if (code !== asked) return undefined;
-  if (asked > 4) return 8;
+  const requestCode = body[0] ?? 0;
+  if (code === requestCode + 0x80) return 5;
+  if (code !== requestCode) return undefined;
+  if (requestCode > 4) return 8;
   const amount = readWord(body, 3);
-  return count === (asked <= 2 ? Math.ceil(amount / 8) : 2 * amount) ? 5 + count : undefined;
+  return count === (requestCode <= 2 ? Math.ceil(amount / 8) : 2 * amount) ? 5 + count : undefined;
 }
 
 /** CRC-16 with the polynomial 0xA001. A frame with its checksum gives 0. */

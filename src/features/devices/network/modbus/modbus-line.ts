@@ -29,7 +29,7 @@ interface OpenRequest extends ModbusRequest {
   bytes: Uint8Array;
   byteCount: number;
   /** Handles a response, which may belong to an earlier request. */
-  readonly take: (answer: Uint8Array | ModbusFailure) => void;
+  readonly take: (response: Uint8Array | ModbusFailure) => void;
 }
 
 /**
@@ -50,7 +50,7 @@ export class ModbusLine {
    * For each unit, the number of RTU requests that have timed out since its last response. Their responses may still
    * arrive if the line has only stalled.
    */
-  readonly #owed = new Map<number, number>();
+  readonly #outstanding = new Map<number, number>();
   /** The earliest time for the next request, which is `gapMs` after the last one has finished. */
   #freeAt = -Infinity;
   #lastId = 0;
@@ -84,10 +84,10 @@ export class ModbusLine {
     if (open.byteCount > noiseBytesMax) return;
     let bytes = joinBytes(open.bytes, chunk);
     while (this.#open === open) {
-      const answer = this.#frames.findResponse(open, bytes);
-      if (answer === undefined) break;
-      bytes = bytes.subarray(answer.byteOffset + answer.length - bytes.byteOffset);
-      open.take(readAnswer(open.body, answer));
+      const response = this.#frames.findResponse(open, bytes);
+      if (response === undefined) break;
+      bytes = bytes.subarray(response.byteOffset + response.length - bytes.byteOffset);
+      open.take(readResponse(open.body, response));
     }
     open.bytes = bytes.subarray(-modbusFrameBytesMax);
   }
@@ -109,21 +109,21 @@ export class ModbusLine {
         this.#freeAt = clock.now() + gapMs;
         resolve(result);
       };
-      let owed = this.#owed.get(unit) ?? 0;
-      this.#owed.delete(unit);
+      let outstanding = this.#outstanding.get(unit) ?? 0;
+      this.#outstanding.delete(unit);
       // Responses arrive in order, so the last one belongs to this request. While earlier ones are outstanding, wait
       // for another.
-      const take: OpenRequest['take'] = (answer) => {
-        if (owed === 0) return finish(answer);
-        owed -= 1;
+      const take: OpenRequest['take'] = (response) => {
+        if (outstanding === 0) return finish(response);
+        outstanding -= 1;
         cancel();
-        cancel = whenOverdue(clock, after(clock.now(), answerMs), () => finish(answer));
+        cancel = whenOverdue(clock, after(clock.now(), answerMs), () => finish(response));
       };
       const open: OpenRequest = { ...request, finish, take, bytes: emptyBytes, byteCount: 0 };
       let cancel = whenOverdue(clock, after(clock.now(), answerMs), () => {
         if (!this.#frames.hasIds) {
           this.#lateUntil.set(unit, clock.now() + answerMs);
-          this.#owed.set(unit, owed + 1);
+          this.#outstanding.set(unit, outstanding + 1);
         }
         finish({ why: `no answer in ${answerMs} ms${this.#toHint(open)}`, kind: 'silent' });
       });
@@ -139,16 +139,16 @@ export class ModbusLine {
   }
 }
 
-function readAnswer(request: Uint8Array, answer: Uint8Array): Uint8Array | ModbusFailure {
-  const [code = 0, exception = 0] = answer;
+function readResponse(request: Uint8Array, response: Uint8Array): Uint8Array | ModbusFailure {
+  const [code = 0, exception = 0] = response;
   if (code > 0x80) {
     const why = `exception ${exception}: ${exceptions[exception] ?? 'refused'}`;
     if (exception === 2 || exception === 3) return { why, kind: 'address' };
     return { why, kind: exception >= 10 ? 'silent' : 'refused' };
   }
   // The response to a write echoes its address.
-  const isOther = code > 4 && !sameBytes(answer.subarray(1, 3), request.subarray(1, 3));
-  return isOther ? { why: 'the answer has another address', kind: 'refused' } : Uint8Array.from(answer.subarray(1));
+  const isOther = code > 4 && !sameBytes(response.subarray(1, 3), request.subarray(1, 3));
+  return isOther ? { why: 'the answer has another address', kind: 'refused' } : Uint8Array.from(response.subarray(1));
 }
 
 /** After this many bytes without a response, further bytes are ignored and the request times out. */

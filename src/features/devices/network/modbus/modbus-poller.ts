@@ -2,7 +2,7 @@ import { after, type CancelTimer, type MonotonicMs } from '../../../../base/cloc
 import { ClusterError } from '../../../../base/errors.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DecodedItem,
   DeviceClient,
   DeviceClientHandlers,
@@ -71,7 +71,7 @@ export class ModbusPoller implements DeviceClient {
   readonly #onEnd: (why: string) => void;
   /** The handlers of the gateway. Undefined before `listen` and after the poller has ended. */
   #handlers: DeviceClientHandlers | undefined;
-  #cancelRest: CancelTimer | undefined;
+  #cancelPollTimer: CancelTimer | undefined;
   #isWorking = false;
 
   constructor(context: ComponentContext, connection: Connection, options: PollerOptions) {
@@ -110,16 +110,16 @@ export class ModbusPoller implements DeviceClient {
   }
 
   /** Disconnecting one unit does not close the line, which the other units still use. */
-  close(end: ClientEnd): void {
+  close(end: DisconnectReason): void {
     if (end === 'stopping') this.end(end, 'the listener stops');
     else if (end === 'taken-over' && !this.isPooled) this.end(end, 'another connection has all its units');
   }
 
-  end(end: ClientEnd, why: string): void {
+  end(end: DisconnectReason, why: string): void {
     const handlers = this.#handlers;
     if (handlers === undefined) return;
     this.#handlers = undefined;
-    this.#cancelRest?.();
+    this.#cancelPollTimer?.();
     this.#line.close();
     handlers.onClosed(end);
     this.#onEnd(why);
@@ -130,14 +130,14 @@ export class ModbusPoller implements DeviceClient {
     if (this.#isWorking) return;
     const { clock } = this.#context;
     this.#isWorking = true;
-    this.#cancelRest?.();
+    this.#cancelPollTimer?.();
     while (this.#handlers !== undefined) {
       const [command] = this.#commands.values();
       if (command !== undefined) await this.#run(command);
       const next = this.#units.reduce((first, unit) => (unit.dueAt < first.dueAt ? unit : first));
       if (next.dueAt <= clock.now()) await this.#poll(next);
       else if (command === undefined) {
-        this.#cancelRest = clock.setTimer(next.dueAt, () => void this.#work());
+        this.#cancelPollTimer = clock.setTimer(next.dueAt, () => void this.#work());
         break;
       }
     }
@@ -155,12 +155,12 @@ export class ModbusPoller implements DeviceClient {
     unit.misses = hasValues ? 0 : unit.misses + 1;
     unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');
     // Poll a dead unit less often, so that its timeouts do not block the line for the others.
-    const restMs = unit.misses >= missesMax ? 10 * answerMs : 0;
-    unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + restMs - unit.dueAt));
-    if (hasValues) await this.#tell({ kind: 'report', device, properties });
+    const backoffMs = unit.misses >= missesMax ? 10 * answerMs : 0;
+    unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + backoffMs - unit.dueAt));
+    if (hasValues) await this.#deliver({ kind: 'report', device, properties });
     else if (this.#units.every(({ misses, isSilent }) => misses >= missesMax && isSilent)) {
       this.end('silent', 'no unit answers');
-    } else if (unit.misses === missesMax) await this.#tell({ kind: 'offline', device });
+    } else if (unit.misses === missesMax) await this.#deliver({ kind: 'offline', device });
   }
 
   async #run(command: WaitingCommand): Promise<void> {
@@ -174,8 +174,8 @@ export class ModbusPoller implements DeviceClient {
     }
     this.#context.counters.sent += 1;
     for (const request of job.writes) {
-      const answer = await this.#line.request(found.unit, request);
-      if ('why' in answer) return command.reject(failureToError(answer));
+      const response = await this.#line.request(found.unit, request);
+      if ('why' in response) return command.reject(failureToError(response));
     }
     const { properties, failures } = await this.#read(found, job.reads);
     this.#report(found, failures, []);
@@ -183,7 +183,7 @@ export class ModbusPoller implements DeviceClient {
     // A confirmed write has succeeded, even if the register cannot be read back.
     if (failure !== undefined && job.writes.length === 0) return command.reject(failureToError(failure));
     command.resolve();
-    await this.#tell({
+    await this.#deliver({
       kind: 'reply',
       device: job.device,
       commandId: job.commandId,
@@ -208,7 +208,7 @@ export class ModbusPoller implements DeviceClient {
     });
   }
 
-  async #tell(item: DecodedItem): Promise<void> {
+  async #deliver(item: DecodedItem): Promise<void> {
     const message: ModbusMessage = { ...blankMessage, item };
     this.#context.counters.received += 1;
     await this.#handlers?.onMessage(message);

@@ -4,7 +4,7 @@ import { bytesToText } from '../../../../base/text.js';
 import { whenOverdue } from '../../../../base/time/when-overdue.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
-import { type Accept, admitAll, type ComponentContext, pausedText } from '../clients/component-context.js';
+import { type Accept, admitAll, type ComponentContext, pausedMessage } from '../clients/component-context.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { joinBytes } from '../framing/byte-window.js';
 import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
@@ -29,11 +29,11 @@ export class ModemService implements ConnectionService {
     });
   }
 
-  onConnection(connection: Connection, stranger: UnauthenticatedConnection): void {
+  onConnection(connection: Connection, unauthenticated: UnauthenticatedConnection): void {
     const { clock, settings, counters } = this.#context;
     if (settings.paused) {
-      this.#context.reportDrop(connection.remote, pausedText);
-      stranger.leave();
+      this.#context.reportDrop(connection.remote, pausedMessage);
+      unauthenticated.leave();
       return connection.destroy();
     }
     this.#waiting.add(connection);
@@ -51,19 +51,19 @@ export class ModemService implements ConnectionService {
       cancel();
       void this.#open(connection, modem, (poller) => {
         handlers = poller.events;
-        stranger.leave();
+        unauthenticated.leave();
       });
     };
     connection.listen({
       onBytes: (bytes) => {
         if (handlers !== undefined) return handlers.onBytes(bytes);
-        stranger.addReceivedBytes(bytes.length);
+        unauthenticated.addReceivedBytes(bytes.length);
         if (first !== undefined) greet(joinBytes(first, bytes.subarray(0, greetingBytesMax)));
       },
       onDrain: () => undefined,
       onClosed: (end) => {
         cancel();
-        stranger.leave();
+        unauthenticated.leave();
         counters.connections -= 1;
         this.#waiting.delete(connection);
         handlers?.onClosed(end);

@@ -15,43 +15,43 @@ export interface Reading {
   readonly blocks: readonly RegisterBlock[];
 }
 
-type Ask = (request: Uint8Array) => Promise<Uint8Array | ModbusFailure>;
+type SendRequest = (request: Uint8Array) => Promise<Uint8Array | ModbusFailure>;
 
 /**
  * Reads blocks of one unit. A refused block is bisected until only the registers that the unit does not have still
  * fail.
  */
-export async function readBlocks(ask: Ask, planned: readonly RegisterBlock[]): Promise<Reading> {
+export async function readBlocks(send: SendRequest, planned: readonly RegisterBlock[]): Promise<Reading> {
   const blocks = [...planned];
   const values: (readonly [string, unknown])[] = [];
   const failures: FailedBlock[] = [];
-  let wasAnswered = false;
+  let hasResponded = false;
   for (let index = 0, block = blocks[0]; block !== undefined; block = blocks[index]) {
-    const answer = await readBlock(ask, block);
-    const halves = 'why' in answer && answer.kind === 'address' ? splitBlock(block) : undefined;
+    const response = await readBlock(send, block);
+    const halves = 'why' in response && response.kind === 'address' ? splitBlock(block) : undefined;
     if (halves === undefined) index += 1;
     else blocks.splice(index, 1, ...halves);
-    if (!('why' in answer)) values.push(...answer);
-    else if (halves === undefined) failures.push({ ...answer, block });
-    const isSilent = 'why' in answer && answer.kind === 'silent';
+    if (!('why' in response)) values.push(...response);
+    else if (halves === undefined) failures.push({ ...response, block });
+    const isSilent = 'why' in response && response.kind === 'silent';
     // Some devices do not respond to an unknown address, so continue if the previous block got a response. Otherwise
     // stop, so that a dead unit does not cost one timeout per block.
-    if (isSilent && !wasAnswered) break;
-    wasAnswered = !isSilent;
+    if (isSilent && !hasResponded) break;
+    hasResponded = !isSilent;
   }
   return { properties: Object.fromEntries(values), failures, blocks };
 }
 
 async function readBlock(
-  ask: Ask,
+  send: SendRequest,
   { area, address, count, registers }: RegisterBlock,
 ): Promise<readonly (readonly [string, unknown])[] | ModbusFailure> {
-  const answer = await ask(Uint8Array.of(readCodes[area], address >> 8, address & 0xff, 0, count));
-  if ('why' in answer) return answer;
-  if (answer.length !== 1 + (hasBits(area) ? Math.ceil(count / 8) : 2 * count)) {
+  const response = await send(Uint8Array.of(readCodes[area], address >> 8, address & 0xff, 0, count));
+  if ('why' in response) return response;
+  if (response.length !== 1 + (hasBits(area) ? Math.ceil(count / 8) : 2 * count)) {
     return { why: 'the answer has a wrong length', kind: 'address' };
   }
-  return registers.map((register) => [register.name, readValue(register, answer.subarray(1), address)]);
+  return registers.map((register) => [register.name, readValue(register, response.subarray(1), address)]);
 }
 
 const readCodes = { coil: 1, discrete: 2, holding: 3, input: 4 } as const;

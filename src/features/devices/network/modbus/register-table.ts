@@ -80,8 +80,8 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
   }
   checkInteger(`${option}.${area}`, given[area], 0, 65_536 - size);
   const writeCode = toWriteCode(`${option}.function`, given, size);
-  const marks = [given.notAvailable ?? []].flat();
-  const notAvailable = marks.map((mark) => toMark(`${option}.notAvailable`, mark, type, size));
+  const sentinels = [given.notAvailable ?? []].flat();
+  const notAvailable = sentinels.map((sentinel) => toSentinel(`${option}.notAvailable`, sentinel, type, size));
   const address = Number(given[area]);
   return { name, area, address, count: size, type, order, scale, offset, bit, write, writeCode, notAvailable };
 }
@@ -90,17 +90,17 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
  * Converts a "not available" value to the raw value that the type decodes. Manuals write the same bits signed or
  * unsigned, as -32768 or 0x8000.
  */
-function toMark(option: string, mark: number | string, type: Register['type'], size: number): number | bigint {
+function toSentinel(option: string, sentinel: number | string, type: Register['type'], size: number): number | bigint {
   const bits = 16 * size;
   if (type.startsWith('float')) {
-    if (Number.isFinite(Number(mark))) return type === 'float32' ? Math.fround(Number(mark)) : Number(mark);
-    throw optionError(option, 'give a number', mark);
+    if (Number.isFinite(Number(sentinel))) return type === 'float32' ? Math.fround(Number(sentinel)) : Number(sentinel);
+    throw optionError(option, 'give a number', sentinel);
   }
   const isWhole =
-    typeof mark === 'number' ? Number.isSafeInteger(mark) : /^(?:-?\d{1,20}|0x[\da-f]{1,16})$/i.test(mark);
-  const whole = isWhole ? BigInt(mark) : undefined;
+    typeof sentinel === 'number' ? Number.isSafeInteger(sentinel) : /^(?:-?\d{1,20}|0x[\da-f]{1,16})$/i.test(sentinel);
+  const whole = isWhole ? BigInt(sentinel) : undefined;
   if (whole === undefined || (whole !== BigInt.asUintN(bits, whole) && whole !== BigInt.asIntN(bits, whole))) {
-    throw optionError(option, `give an integer of ${bits} bits; put one above 2^53 in quotes`, mark);
+    throw optionError(option, `give an integer of ${bits} bits; put one above 2^53 in quotes`, sentinel);
   }
   const raw = type.startsWith('u') ? BigInt.asUintN(bits, whole) : BigInt.asIntN(bits, whole);
   return bits === 64 ? raw : Number(raw);
@@ -147,14 +147,14 @@ export function registersToBlocks(registers: readonly Register[], blockMax = cou
 
 /** Bisects a block that a unit has refused. Returns `undefined` if all its properties use the same registers. */
 export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
-  const places = [...new Set(registers.map(placeOf))];
-  if (places.length < 2) return undefined;
-  const first = new Set(places.slice(0, places.length >> 1));
+  const ranges = [...new Set(registers.map(rangeOf))];
+  if (ranges.length < 2) return undefined;
+  const first = new Set(ranges.slice(0, ranges.length >> 1));
   return [true, false].flatMap((isFirst) =>
-    registersToBlocks(registers.filter((register) => first.has(placeOf(register)) === isFirst)),
+    registersToBlocks(registers.filter((register) => first.has(rangeOf(register)) === isFirst)),
   );
 }
 
-function placeOf({ address, count: size }: Register): string {
+function rangeOf({ address, count: size }: Register): string {
   return `${address}+${size}`;
 }

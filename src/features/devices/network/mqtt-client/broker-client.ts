@@ -3,7 +3,7 @@ import { type ClientLogin, describeServerCode } from '../../../../io/mqtt/machin
 import type { PublishPacket, WillFields } from '../../../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type {
-  ClientEnd,
+  DisconnectReason,
   DeviceClient,
   DeviceClientHandlers,
   HostState,
@@ -71,12 +71,12 @@ export class BrokerClient implements DeviceClient {
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
-   * The number of retained messages received with QoS 1. At `queuedMin` the broker may have dropped some, so a
+   * The number of retained messages received with QoS 1. At `brokerQueueMin` the broker may have dropped some, so a
    * `RetainedReader` starts.
    */
   #retainedQueued = 0;
   #isEnded = false;
-  #isFlushPlanned = false;
+  #isFlushScheduled = false;
 
   constructor(context: ComponentContext, connection: Connection, options: BrokerClientOptions) {
     const { clock, settings } = context;
@@ -128,7 +128,7 @@ export class BrokerClient implements DeviceClient {
       throw new ClusterError('invalid-value', 'the topic is not valid in MQTT');
     }
     if (this.#unsent.size >= unsentMax) throw new ClusterError('overloaded', 'the broker does not take its messages');
-    this.#planFlush();
+    this.#scheduleFlush();
     await new Promise<void>((resolve, reject) => void this.#unsent.set(message, { message, resolve, reject }));
   }
 
@@ -138,7 +138,7 @@ export class BrokerClient implements DeviceClient {
   }
 
   /** Disconnecting one device does not close the connection, which the other devices still use. */
-  close(end: ClientEnd): void {
+  close(end: DisconnectReason): void {
     if (end === 'stopping') this.#end(end, 'the listener stops');
   }
 
@@ -157,7 +157,7 @@ export class BrokerClient implements DeviceClient {
     if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
     if (refused.length > 0) this.#context.report('requestsFailed', this.remote, why);
     this.#context.counters.clients = 1;
-    this.#sayOnline();
+    this.#publishOnline();
   }
 
   #findState(isOnline: boolean): WillFields | undefined {
@@ -173,7 +173,7 @@ export class BrokerClient implements DeviceClient {
     );
   }
 
-  #sayOnline(): void {
+  #publishOnline(): void {
     const state = this.#findState(true);
     if (state === undefined) return;
     this.send({ ...state, headers: noHeaders }).catch((error: unknown) => {
@@ -192,11 +192,12 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
-    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === queuedMin) this.#readRetained();
+    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === brokerQueueMin)
+      this.#readRetained();
     const { hostState } = this.#options;
     // The will of an earlier connection can arrive after this one has published its online state.
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
-      this.#sayOnline();
+      this.#publishOnline();
     }
     if (this.#handling.length < handlingMax && this.#backlog.length === 0) this.#handle(arrival);
     else this.#backlog.push({ ...arrival, payload: arrival.payload && Uint8Array.from(arrival.payload) });
@@ -223,7 +224,7 @@ export class BrokerClient implements DeviceClient {
     const entry = { arrival, isDone: false };
     this.#handling.push(entry);
     if (typeof outcome === 'string') this.#finish(entry, outcome);
-    else void outcome.then((later) => this.#finish(entry, later)).then(() => this.#planFlush());
+    else void outcome.then((later) => this.#finish(entry, later)).then(() => this.#scheduleFlush());
   }
 
   #finish(entry: { readonly arrival: Arrival; isDone: boolean }, outcome: MessageOutcome): void {
@@ -238,11 +239,11 @@ export class BrokerClient implements DeviceClient {
     }
   }
 
-  #planFlush(): void {
-    if (this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#context.clock.afterTurn(() => {
-      this.#isFlushPlanned = false;
+      this.#isFlushScheduled = false;
       this.#flush();
     });
   }
@@ -268,7 +269,7 @@ export class BrokerClient implements DeviceClient {
     this.#client.flush(this.#backlog.length > 0, isFull);
   }
 
-  #end(end: ClientEnd, why: string): void {
+  #end(end: DisconnectReason, why: string): void {
     if (this.#isEnded) return;
     const { counters } = this.#context;
     this.#isEnded = true;
@@ -289,7 +290,7 @@ const handlingMax = 32;
 /**
  * The smallest common queue size of a broker, that of Mosquitto 1. If fewer retained messages arrive, none was dropped.
  */
-const queuedMin = 100;
+const brokerQueueMin = 100;
 /**
  * Size of the backlog at which the `RetainedReader` pauses. It is large because a broker drops QoS 0 messages for a
  * client that does not read.

@@ -14,8 +14,8 @@ export class NarrowFilters {
    */
   readonly #counts = new Map(['+', '+/+', '+/+/+', '+/+/+/+'].map((filter) => [filter, 0]));
   /** A live iterator over `#counts`, so it also yields filters that are added later. */
-  readonly #unasked = this.#counts.keys();
-  #asked = 0;
+  readonly #untried = this.#counts.keys();
+  #triedCount = 0;
 
   get topics(): number {
     return this.#topics.size;
@@ -38,10 +38,10 @@ export class NarrowFilters {
 
   /** Returns the next filter to subscribe to, or `undefined` if there is none at the moment. */
   next(): string | undefined {
-    while (this.#asked < this.#counts.size) {
-      const filter = this.#unasked.next().value ?? '';
-      this.#asked += 1;
-      if ((this.#counts.get(filter) ?? 0) <= answerMax) return filter;
+    while (this.#triedCount < this.#counts.size) {
+      const filter = this.#untried.next().value ?? '';
+      this.#triedCount += 1;
+      if ((this.#counts.get(filter) ?? 0) <= matchesMax) return filter;
     }
     return undefined;
   }
@@ -68,7 +68,7 @@ function intersect(one: string, other: string): string {
 }
 
 /** Max known topics of a filter that is still tried. A larger result could overflow the broker's queue again. */
-const answerMax = 500;
+const matchesMax = 500;
 const topicsMax = 100_000;
 /** Max length of a remembered topic. It bounds the memory, since a topic may have 64 KiB. */
 const topicCharactersMax = 256;

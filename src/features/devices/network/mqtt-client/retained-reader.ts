@@ -116,10 +116,10 @@ export class RetainedReader {
     // A refusal of the initial filters is reported by the main connection.
     if (this.#isNarrowing && codes.every((code) => code >= 0x80)) {
       this.#fail('the broker refuses a further subscription');
-    } else if (!this.#isNarrowing || !this.#askNext()) this.#awaitQuiet();
+    } else if (!this.#isNarrowing || !this.#subscribeNext()) this.#awaitQuiet();
   }
 
-  #askNext(): boolean {
+  #subscribeNext(): boolean {
     for (let filter = this.#narrow.next(); filter !== undefined; filter = this.#narrow.next()) {
       const parts = limitFilter(filter, this.#filters);
       if (parts.length === 0) continue;
@@ -138,7 +138,7 @@ export class RetainedReader {
       if (this.#waits > waitsMax) return this.#fail('they do not end');
       if (this.#hasUpdates || this.#isBusy) return this.#awaitQuiet();
       this.#isNarrowing = this.#narrow.topics >= droppingMin;
-      if (this.#isNarrowing && this.#askNext()) this.#client?.flush(this.#isBusy);
+      if (this.#isNarrowing && this.#subscribeNext()) this.#client?.flush(this.#isBusy);
       else this.stop();
     });
   }

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../../base/errors.js';
 import type { Connection } from '../../../../io/transport/connections.js';
-import type { ClientEnd, Framing } from '../../api/device.js';
+import type { DisconnectReason, Framing } from '../../api/device.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import { Framer } from '../framing/framer.js';
@@ -11,7 +11,7 @@ export interface FramedOptions {
   readonly user?: string | undefined;
   /** The slot of an accepted connection among the unauthenticated clients, until it logs in. */
   readonly stranger?: UnauthenticatedConnection;
-  readonly onEnd: (end: ClientEnd) => void;
+  readonly onEnd: (end: DisconnectReason) => void;
 }
 
 /** Creates the client for a TCP or TLS connection, whether inbound or outbound. */
@@ -49,7 +49,7 @@ export function frameConnection(
       if (isOver) return;
       stranger?.addReceivedBytes(bytes.length);
       const { skippedBytes } = framer;
-      const fault = framer.push(bytes, client.onFrame);
+      const error = framer.push(bytes, client.onFrame);
       if (framer.skippedBytes > skippedBytes) {
         const reason = `${framer.skippedBytes} bytes were outside a frame: check the option frame, unless they are a heartbeat`;
         // A modem sends heartbeats continually, so log only once per connection.
@@ -57,9 +57,9 @@ export function frameConnection(
         else context.counters.dropped += 1;
         client.onAlive();
       }
-      if (fault === undefined) return client.proceed();
+      if (error === undefined) return client.proceed();
       isOver = true;
-      context.report('malformed', remote, fault);
+      context.report('malformed', remote, error);
       client.onEnd('protocol');
       connection.destroy();
     },

@@ -1,5 +1,5 @@
 import type { Framing } from '../../api/device.js';
-import { type Accept, type ComponentContext, pausedText } from '../clients/component-context.js';
+import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.js';
 import type { FrameClient } from '../clients/frame-client.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { frameConnection } from './framed-connection.js';
@@ -13,17 +13,17 @@ export function createTcpService(context: ComponentContext, accept: Accept, fram
   });
   return {
     clients,
-    onConnection: (connection, stranger) => {
+    onConnection: (connection, unauthenticated) => {
       if (context.settings.paused) {
-        context.reportDrop(connection.remote, pausedText);
-        stranger.leave();
+        context.reportDrop(connection.remote, pausedMessage);
+        unauthenticated.leave();
         return connection.destroy();
       }
       const onEnd = (): void => {
         clients.delete(client);
         counters.connections = clients.size;
       };
-      const client = frameConnection(context, connection, { framing, stranger, onEnd });
+      const client = frameConnection(context, connection, { framing, stranger: unauthenticated, onEnd });
       counters.connections = clients.add(client).size;
       void client.admit(accept, connection.certificate);
     },

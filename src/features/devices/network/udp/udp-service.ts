@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../base/errors.js';
 import { datagramBytesMax } from '../../../../base/limits.js';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import { type Accept, type ComponentContext, pausedText } from '../clients/component-context.js';
+import { type Accept, type ComponentContext, pausedMessage } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import type { DatagramService } from '../clients/socket-component.js';
 
@@ -24,7 +24,7 @@ export function createUdpService(context: ComponentContext, accept: Accept, sock
   return {
     onDatagram: (from, bytes) => {
       const { paused, messageBytesMax } = context.settings;
-      if (paused) context.reportDrop(from, pausedText);
+      if (paused) context.reportDrop(from, pausedMessage);
       else if (bytes.length > messageBytesMax) {
         context.report('malformed', from, `a datagram has more than ${messageBytesMax} bytes`);
       } else {

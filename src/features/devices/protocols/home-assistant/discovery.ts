@@ -48,21 +48,21 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
     platform === 'device'
       ? components.map(([name, own]) => [name, { ...shared, ...expand(own) }] as const)
       : [[object, { ...config, platform }] as const];
-  const faults: string[] = [];
+  const errors: string[] = [];
   const bindings = entities.flatMap(([name, entity]) => {
     const values = new EntityValues(entity, name);
     const found = isName(name) ? readEntity(entity, values, { device, entity: name }) : [];
     if (!isName(name)) values.errors.push('the name of an entity has 1 to 128 characters');
-    faults.push(...values.errors.map((fault) => `${name.slice(0, 128)}: ${fault}`));
+    errors.push(...values.errors.map((error) => `${name.slice(0, 128)}: ${error}`));
     return found;
   });
-  return { device, bindings, faults };
+  return { device, bindings, faults: errors };
 }
 
 const sharedKeys = /^(?:~|(?:state|command)_topic|availability(?:_topic|_template|_mode)?|payload_(?:not_)?available)$/;
 
 /** The abbreviations that occur in the keys of discovery messages. */
-const words: Readonly<Record<string, string>> = {
+const abbreviations: Readonly<Record<string, string>> = {
   t: 'topic',
   tpl: 'template',
   stat: 'state',
@@ -104,7 +104,7 @@ function expand(config: unknown): Config {
 }
 
 function toLong(key: string): string {
-  return key.replaceAll(/[a-z]+/g, (word) => findOwn(words, word) ?? word);
+  return key.replaceAll(/[a-z]+/g, (word) => findOwn(abbreviations, word) ?? word);
 }
 
 function readEntity(

@@ -25,7 +25,7 @@ export class EntityValues {
 
   /** Returns the decoder of an availability topic. It gives `true`, `false`, or `undefined` for an unknown payload. */
   availability(entry: Config): ValueTemplate {
-    const template = this.#reading(['value_template'], entry);
+    const template = this.#decodingTemplate(['value_template'], entry);
     const states = toStates(entry['payload_available'] ?? 'online', entry['payload_not_available'] ?? 'offline');
     return (input) => states.get(toText(template(input)).trim());
   }
@@ -33,7 +33,7 @@ export class EntityValues {
   /** Returns the decoder for the state of the entity, or for a part such as `brightness`. */
   reader(part: string | undefined): ValueTemplate {
     const { payload: trigger } = this.#config;
-    const template = this.#reading(this.#templateKeys(part));
+    const template = this.#decodingTemplate(this.#templateKeys(part));
     const states = this.#statesOf(part);
     const convert = this.#converterOf(part);
     const isJsonLight = part === undefined && this.#platform === 'light' && this.#config['schema'] === 'json';
@@ -61,7 +61,7 @@ export class EntityValues {
   }
 
   attributes(): ValueTemplate {
-    const template = this.#reading(['json_attributes_template']);
+    const template = this.#decodingTemplate(['json_attributes_template']);
     return (input) => {
       const value = template(input);
       const data = value === input.value ? input.json : typeof value === 'string' ? findJson(value) : value;
@@ -73,12 +73,12 @@ export class EntityValues {
   writer(key: string, part: string | undefined): ValueTemplate {
     const { schema } = this.#config;
     if (part === undefined && schema === 'template') return this.#lightWriter();
-    const usual = this.#find([key.replace(/topic$/, 'template')], this.#config);
+    const standard = this.#findTemplate([key.replace(/topic$/, 'template')], this.#config);
     // The default template of a siren may ignore the value, and would then sound the siren when it should turn off.
-    const off = this.#platform === 'siren' ? this.#find(['command_off_template'], this.#config) : undefined;
+    const off = this.#platform === 'siren' ? this.#findTemplate(['command_off_template'], this.#config) : undefined;
     return (input) => {
       const { value: given } = input;
-      const template = off !== undefined && this.#meansOff(given) ? off : usual;
+      const template = off !== undefined && this.#meansOff(given) ? off : standard;
       const word = this.#toPayload(given, part);
       const value = typeof given === 'boolean' && schema === 'json' ? { state: word } : word;
       if (template === undefined) return value;
@@ -90,7 +90,7 @@ export class EntityValues {
 
   /** A light with `schema: template` has one template for on, and one for off. */
   #lightWriter(): ValueTemplate {
-    const [on, off] = ['on', 'off'].map((state) => this.#find([`command_${state}_template`], this.#config));
+    const [on, off] = ['on', 'off'].map((state) => this.#findTemplate([`command_${state}_template`], this.#config));
     return (input) => {
       const { value } = input;
       const more = isRecord(value) ? value : {};
@@ -109,7 +109,7 @@ export class EntityValues {
   /** `true`, `false` and words such as `OPEN` become the payloads that the entity has announced for them. */
   #toPayload(value: unknown, part: string | undefined): unknown {
     const config = this.#config;
-    const only = part === undefined ? findOwn(onlyWords, this.#platform) : undefined;
+    const only = part === undefined ? findOwn(singleActions, this.#platform) : undefined;
     if (only !== undefined && (this.#platform === 'button' || value === true || (value ?? '') === '')) {
       return config[`payload_${only}`] ?? only.toUpperCase();
     }
@@ -120,8 +120,8 @@ export class EntityValues {
 
   #booleanToPayload(value: boolean, part: string | undefined): unknown {
     const word = (findOwn(booleanWords, part ?? this.#platform) ?? ['on', 'off'])[value ? 0 : 1];
-    const usual = part === 'oscillation' ? `oscillate_${value ? 'on' : 'off'}` : word.toUpperCase();
-    return this.#config[`payload_${word}`] ?? usual;
+    const standard = part === 'oscillation' ? `oscillate_${value ? 'on' : 'off'}` : word.toUpperCase();
+    return this.#config[`payload_${word}`] ?? standard;
   }
 
   #templateKeys(part: string | undefined): readonly string[] {
@@ -167,9 +167,9 @@ export class EntityValues {
    * Returns the template that decodes a payload. If there is none, the payload is the value. If it is invalid, there is
    * no value.
    */
-  #reading(keys: readonly string[], config = this.#config): ValueTemplate {
+  #decodingTemplate(keys: readonly string[], config = this.#config): ValueTemplate {
     const before = this.errors.length;
-    const template = this.#find(keys, config);
+    const template = this.#findTemplate(keys, config);
     return this.errors.length > before ? () => undefined : (template ?? (({ value }) => value));
   }
 
@@ -177,7 +177,7 @@ export class EntityValues {
    * Compiles the first template among `keys`. A compile error is recorded in `errors`, and thrown when the template is
    * used.
    */
-  #find(keys: readonly string[], config: Config): ValueTemplate | undefined {
+  #findTemplate(keys: readonly string[], config: Config): ValueTemplate | undefined {
     const key = keys.find((one) => typeof config[one] === 'string');
     try {
       return key === undefined ? undefined : compileTemplate(toText(config[key]));
@@ -193,7 +193,7 @@ export class EntityValues {
 
 const switches: ReadonlySet<string> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
 const wordPlatforms: ReadonlySet<string> = new Set(['cover', 'valve', 'lock', 'alarm_control_panel', 'vacuum']);
-const onlyWords: Readonly<Record<string, string>> = { button: 'press', update: 'install', scene: 'on' };
+const singleActions: Readonly<Record<string, string>> = { button: 'press', update: 'install', scene: 'on' };
 const booleanWords: Readonly<Record<string, readonly [string, string]>> = {
   lock: ['lock', 'unlock'],
   cover: ['open', 'close'],

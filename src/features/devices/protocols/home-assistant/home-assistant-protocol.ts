@@ -15,7 +15,7 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../../api/device.js';
-import { findJson, payloadFault, valueToPayload } from '../payloads.js';
+import { findJson, payloadError, valueToPayload } from '../payloads.js';
 import { AnnouncedDevice } from './announced-device.js';
 import { type Binding, type Discovery, readDiscovery } from './discovery.js';
 import { type LastPayload, LastPayloads } from './last-payloads.js';
@@ -59,7 +59,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly #devices = new Map<string, AnnouncedDevice>();
   readonly #payloads = new LastPayloads();
   /** Clients that have subscribed to the status topic, and announce themselves when they receive `online` on it. */
-  readonly #toAsk = new WeakSet<DeviceClient>();
+  readonly #awaitingStatus = new WeakSet<DeviceClient>();
   readonly #announcements: RetainedWish;
   /** Clients that have announced something, or for which the retained announcements were requested. */
   readonly #introduced = new WeakSet<DeviceClient>();
@@ -92,17 +92,21 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, isRetained = false } = message;
-    const place = topic.startsWith(this.#prefix) ? topic.slice(this.#prefix.length) : '';
-    if (/^(?:[^/]{1,128}\/){2,3}config$/.test(place)) return this.#announce(place, message, client);
+    const subtopic = topic.startsWith(this.#prefix) ? topic.slice(this.#prefix.length) : '';
+    if (/^(?:[^/]{1,128}\/){2,3}config$/.test(subtopic)) return this.#announce(subtopic, message, client);
     const bindings = this.#byTopic.get(topic);
     // A retained message can be older than the last live one.
     if (isRetained && this.#payloads.find(client, topic)?.arrivedMs !== undefined) return bindings ? [] : unknownTopic;
-    const last = this.#keep(message, client, bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax);
+    const last = this.#cachePayload(
+      message,
+      client,
+      bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax,
+    );
     if (bindings !== undefined) return this.#read(bindings, last, client);
     // The device may have announced itself before a restart, or at another node.
     if (!this.#introduced.has(client)) client.replayRetained?.(this.#announcements);
     this.#introduced.add(client);
-    if (!this.#toAsk.delete(client)) return unknownTopic;
+    if (!this.#awaitingStatus.delete(client)) return unknownTopic;
     return { kind: 'send', message: { topic: this.#statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
   }
 
@@ -112,14 +116,14 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   /** A device may subscribe before it announces its topics. */
   grantsFilter(filter: string, client: DeviceClient): boolean {
-    if (filter === this.#statusTopic) this.#toAsk.add(client);
+    if (filter === this.#statusTopic) this.#awaitingStatus.add(client);
     return true;
   }
 
   encode({ id }: DeviceRef, command: DeviceCommand): EncodedCommand | DeviceFault {
     const isWrite = command.name === 'write' && isRecord(command.input);
     const [first, ...others] = Object.entries(isWrite ? command.input : { [command.name]: command.input });
-    if (first === undefined || others.length > 0) return payloadFault('write sets one entity at a time');
+    if (first === undefined || others.length > 0) return payloadError('write sets one entity at a time');
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
     const commands = [...device.bindings].filter(({ kind }) => kind === 'command');
     const binding = commands.findLast((one) => device.nameOf(one) === first[0]);
@@ -138,12 +142,12 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       return 'fault' in payload ? payload : { topic: binding.topic, payload, qos: 1, headers: {}, reply: 'none' };
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
-      return payloadFault(`${first[0]}: ${withoutCode(error.message)}`);
+      return payloadError(`${first[0]}: ${withoutCode(error.message)}`);
     }
   }
 
   /** Caches the payload as the last one of its topic. Returns `undefined` for a payload above `bytesMax`. */
-  #keep(
+  #cachePayload(
     { topic, payload, isRetained }: TransportMessage,
     client: DeviceClient,
     bytesMax: number,
@@ -155,50 +159,50 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return last;
   }
 
-  /** Handles a discovery message. `place` is its topic after the prefix. */
-  #announce(place: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
+  /** Handles a discovery message. `subtopic` is its topic after the prefix. */
+  #announce(subtopic: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
     const text = payload.length > payloadBytesMax ? undefined : bytesToText(payload);
-    const [before, connection] = [this.#announced.get(place), this.#payloads.numberOf(client)];
+    const [before, connection] = [this.#announced.get(subtopic), this.#payloads.numberOf(client)];
     // A listener can read the retained messages twice.
     if (isRetained && before?.connection === connection && before.text === text) return [];
     const config = text === '' ? {} : findJson(text ?? '');
     if (text === undefined || !isRecord(config)) {
-      return payloadFault('a discovery message is a JSON object of up to 64 KiB');
+      return payloadError('a discovery message is a JSON object of up to 64 KiB');
     }
     const next =
-      text === '' ? undefined : { ...readDiscovery(place.split('/').slice(0, -1), config), text, connection };
-    return this.#replace(place, next, client, before === undefined && !isRetained);
+      text === '' ? undefined : { ...readDiscovery(subtopic.split('/').slice(0, -1), config), text, connection };
+    return this.#replace(subtopic, next, client, before === undefined && !isRetained);
   }
 
-  #replace(place: string, next: Announced | undefined, client: DeviceClient, isNew: boolean): Decoded {
-    const before = this.#announced.get(place);
+  #replace(subtopic: string, next: Announced | undefined, client: DeviceClient, isNew: boolean): Decoded {
+    const before = this.#announced.get(subtopic);
     if ([before, next].some((one) => one !== undefined && !client.allows(toRef(one.device)))) {
-      return payloadFault('the client may not speak for the device of this discovery message');
+      return payloadError('the client may not speak for the device of this discovery message');
     }
-    this.#toAsk.delete(client);
+    this.#awaitingStatus.delete(client);
     this.#introduced.add(client);
     this.#owners = undefined;
-    this.#remove(place);
+    this.#remove(subtopic);
     if (next === undefined) {
       const isLast = before !== undefined && !this.#devices.has(before.device);
       return isLast ? { kind: 'offline', device: toRef(before.device) } : [];
     }
-    const refusal = this.#add(place, next);
-    if (refusal !== undefined) return payloadFault(refusal);
+    const refusal = this.#add(subtopic, next);
+    if (refusal !== undefined) return payloadError(refusal);
     const items = this.#catchUp(next, client, isNew);
     const why = next.faults.slice(0, 3).join('; ');
     return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
   }
 
   /** Indexes a discovery message. Returns the reason if there is no capacity. */
-  #add(place: string, discovery: Announced): string | undefined {
+  #add(subtopic: string, discovery: Announced): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
     const bytes = discovery.text.length + 500 * (bindings.length + 1);
     if (this.#bytes + bytes > announcedBytesMax) return 'the discovery messages take more than 64 MiB; remove old ones';
     if (device.bindings.size + bindings.length > bindingsMax) return `${id} announces more than ${bindingsMax} topics`;
     this.#bytes += bytes;
-    this.#announced.set(place, { ...discovery, bytes });
+    this.#announced.set(subtopic, { ...discovery, bytes });
     for (const binding of bindings) {
       this.#byTopic.set(binding.topic, (this.#byTopic.get(binding.topic) ?? new Set<Binding>()).add(binding));
       this.#devices.set(id, device);
@@ -207,9 +211,9 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return undefined;
   }
 
-  #remove(place: string): void {
-    const { bindings = [], bytes = 0 } = this.#announced.get(place) ?? {};
-    this.#announced.delete(place);
+  #remove(subtopic: string): void {
+    const { bindings = [], bytes = 0 } = this.#announced.get(subtopic) ?? {};
+    this.#announced.delete(subtopic);
     this.#bytes -= bytes;
     for (const binding of bindings) {
       const [readers, device] = [this.#byTopic.get(binding.topic), this.#devices.get(binding.device)];
@@ -244,7 +248,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   #read(bindings: ReadonlySet<Binding>, payload: LastPayload | undefined, client: DeviceClient): Decoded {
     if (payload === undefined || payload.text.length * bindings.size > 64 * payloadBytesMax) {
-      return payloadFault('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
+      return payloadError('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
     }
     const reading = new StateReading(this.#devices, payload.arrivedMs !== undefined, this.#clock.wallMs());
     // Skip devices that this client may not send for, so that announcing another client's topic reveals nothing.

@@ -21,14 +21,14 @@ export type ValueTemplate = (input: TemplateInput) => unknown;
 
 /** Step budget of one evaluation: a few milliseconds of work, or ten passes over the largest payload. */
 const stepsMax = 50_000;
-/** Max characters of a template. Together with `wordsMax` and the parser's depth limit, it keeps the stack small. */
+/** Max characters of a template. Together with `tokensMax` and the parser's depth limit, it keeps the stack small. */
 const lengthMax = 4000;
-const wordsMax = 1500;
+const tokensMax = 1500;
 
 /** The cost of creating an error, in steps. */
 const failureSteps = 200;
 /** The error for an exhausted budget. It is created once, because thousands of templates may read one message. */
-const usedUp = failure('other templates have used all steps of this message');
+const budgetExhausted = failure('other templates have used all steps of this message');
 
 /** Cache of compiled templates. The devices of one manufacturer send the same few. */
 const templates = new BoundedMap<string, ValueTemplate>(1024);
@@ -45,10 +45,10 @@ export function compileTemplate(text: string): ValueTemplate {
 
 function compile(text: string): ValueTemplate {
   if (text.length > lengthMax) throw unsupported(`more than ${lengthMax} characters`);
-  if (text.split(/\w+|\S/).length > wordsMax) throw unsupported(`more than ${wordsMax} words and signs`);
+  if (text.split(/\w+|\S/).length > tokensMax) throw unsupported(`more than ${tokensMax} words and signs`);
   const body = readStatements(splitTemplate(text));
   return ({ value, json, more = {}, nowMs = 0, budget = { steps: stepsMax } }) => {
-    if (budget.steps <= 0) throw usedUp;
+    if (budget.steps <= 0) throw budgetExhausted;
     const steps = Math.min(stepsMax, budget.steps);
     const run = new Run(new Map(Object.entries(more)).set('value', value).set('value_json', json), nowMs, steps);
     const output: unknown[] = [];
@@ -56,8 +56,8 @@ function compile(text: string): ValueTemplate {
       body(run, output);
       // A message without the fields that the template reads is meant for other entities. An incomplete string would
       // overwrite a good value.
-      const hasHoles = output.filter((piece) => piece === undefined).length > run.omittedCount;
-      return json !== undefined && hasHoles ? undefined : toResult(run, output);
+      const isIncomplete = output.filter((item) => item === undefined).length > run.omittedCount;
+      return json !== undefined && isIncomplete ? undefined : toResult(run, output);
     } catch (error) {
       budget.steps -= failureSteps;
       throw error;
@@ -69,7 +69,7 @@ function compile(text: string): ValueTemplate {
 
 function toResult(run: Run, output: readonly unknown[]): unknown {
   // A namespace can be changed after it was printed, so objects are charged again.
-  for (const piece of output) if (typeof piece === 'object') run.chargeFor(piece);
-  const pieces = output.filter((piece) => typeof piece !== 'string' || piece.trim() !== '');
-  return pieces.length === 1 ? pieces[0] : output.map(toText).join('').trim();
+  for (const item of output) if (typeof item === 'object') run.chargeFor(item);
+  const items = output.filter((item) => typeof item !== 'string' || item.trim() !== '');
+  return items.length === 1 ? items[0] : output.map(toText).join('').trim();
 }

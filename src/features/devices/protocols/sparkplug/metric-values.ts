@@ -3,9 +3,9 @@ import { ClusterError } from '../../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 import type { ValueQuality } from '../../api/device.js';
 import {
-  damaged,
+  malformedError,
   fieldsMax,
-  tooMany,
+  tooManyError,
   type WireInteger,
   type WireMessage,
   wireTypes,
@@ -142,7 +142,7 @@ function findQualityCode(properties: WireMessage | undefined): number | undefine
 const pathLengthMax = 1024;
 
 function checkCompound(metric: WireMessage, depth: number): void {
-  if (depth > depthMax) throw damaged();
+  if (depth > depthMax) throw malformedError();
   if (metric.size > compoundBytesMax) {
     throw new ClusterError('too-large', 'an array, data set or template has more than 256 KiB');
   }
@@ -199,13 +199,13 @@ function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
   if (type === dataTypes.string) return bytesToText(bytes).split('\0').slice(0, -1);
   if (type === dataTypes.boolean) {
     const length = Number(readLittleEndian(bytes.subarray(0, 4)));
-    if (length > (bytes.length - 4) * 8) throw damaged();
-    if (length > fieldsMax) throw tooMany();
+    if (length > (bytes.length - 4) * 8) throw malformedError();
+    if (length > fieldsMax) throw tooManyError();
     return Array.from({ length }, (_, index) => ((bytes[4 + (index >> 3)] ?? 0) & (0x80 >> (index & 7))) !== 0);
   }
   const size = bitsOf(type) / 8;
-  if (bytes.length % size !== 0) throw damaged();
-  if (bytes.length / size > fieldsMax) throw tooMany();
+  if (bytes.length % size !== 0) throw malformedError();
+  if (bytes.length / size > fieldsMax) throw tooManyError();
   return Array.from({ length: bytes.length / size }, (_, index) => {
     const item = bytes.subarray(index * size, (index + 1) * size);
     return type === dataTypes.float || type === dataTypes.double

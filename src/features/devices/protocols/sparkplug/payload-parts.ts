@@ -1,7 +1,7 @@
 import { unzipSync } from 'node:zlib';
 import { ClusterError, readField, withoutCode } from '../../../../base/errors.js';
 import type { Decoded, DecodedItem, DeviceRef } from '../../api/device.js';
-import { payloadFault } from '../payloads.js';
+import { payloadError } from '../payloads.js';
 import { payloadFields } from './metric-values.js';
 import { WireMessage } from './protobuf.js';
 
@@ -20,7 +20,7 @@ export function runSteps(steps: Steps<Decoded>, sender: DeviceRef): Decoded {
     const step = steps.next();
     return step.done === true ? step.value : [...step.value, { kind: 'more', read: () => runSteps(steps, sender) }];
   } catch (error) {
-    if (error instanceof ClusterError) return { ...payloadFault(withoutCode(error.message)), sender };
+    if (error instanceof ClusterError) return { ...payloadError(withoutCode(error.message)), sender };
     throw error;
   }
 }

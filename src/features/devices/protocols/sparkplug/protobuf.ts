@@ -17,19 +17,19 @@ export class WireMessage {
    */
   readonly #fields: number[] = [];
   readonly #bytes: Uint8Array;
-  #at: number;
+  #offset: number;
 
   constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
     this.size = end - start;
     this.#bytes = bytes;
-    this.#at = start;
-    while (this.#at < end) {
+    this.#offset = start;
+    while (this.#offset < end) {
       const key = this.#readNumber();
-      if (this.#fields.push(key, this.#at) > 2 * fieldsMax) throw tooMany();
+      if (this.#fields.push(key, this.#offset) > 2 * fieldsMax) throw tooManyError();
       if ((key & 7) === wireTypes.integer) this.#readNumber();
-      else this.#at = this.#readEnd(key & 7);
+      else this.#offset = this.#readEnd(key & 7);
     }
-    if (this.#at > end) throw damaged();
+    if (this.#offset > end) throw malformedError();
   }
 
   integer(field: number): WireInteger | undefined {
@@ -39,11 +39,11 @@ export class WireMessage {
   bytes(field: number, wireType: number = wireTypes.bytes): Uint8Array | undefined {
     if (!this.#seek(field, wireType)) return undefined;
     const end = this.#readEnd(wireType);
-    return this.#bytes.subarray(this.#at, end);
+    return this.#bytes.subarray(this.#offset, end);
   }
 
   string(field: number): string | undefined {
-    return this.#seek(field, wireTypes.bytes) ? this.#readText() : undefined;
+    return this.#seek(field, wireTypes.bytes) ? this.#readString() : undefined;
   }
 
   message(field: number): WireMessage | undefined {
@@ -55,7 +55,7 @@ export class WireMessage {
   }
 
   strings(field: number): Iterable<string> {
-    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readText());
+    return this.#readEach(field * 8 + wireTypes.bytes, () => this.#readString());
   }
 
   /** A repeated field of numbers below 128, packed or not. */
@@ -66,7 +66,7 @@ export class WireMessage {
   *#readEach<T>(key: number, read: () => T): Iterable<T> {
     for (let index = 0; index < this.#fields.length; index += 2) {
       if (this.#fields[index] !== key) continue;
-      this.#at = this.#fields[index + 1] ?? 0;
+      this.#offset = this.#fields[index + 1] ?? 0;
       yield read();
     }
   }
@@ -77,20 +77,20 @@ export class WireMessage {
     const key = field * 8 + wireType;
     for (let index = fields.length - 2; index >= 0; index -= 2) {
       if (fields[index] !== key) continue;
-      this.#at = fields[index + 1] ?? 0;
+      this.#offset = fields[index + 1] ?? 0;
       return true;
     }
     return false;
   }
 
-  #readText(): string {
+  #readString(): string {
     const end = this.#readEnd(wireTypes.bytes);
-    return sliceToText(this.#bytes, this.#at, end);
+    return sliceToText(this.#bytes, this.#offset, end);
   }
 
   #readMessage(): WireMessage {
     const end = this.#readEnd(wireTypes.bytes);
-    return new WireMessage(this.#bytes, this.#at, end);
+    return new WireMessage(this.#bytes, this.#offset, end);
   }
 
   /**
@@ -98,27 +98,27 @@ export class WireMessage {
    */
   #readEnd(wireType: number): number {
     const length = wireType === wireTypes.bytes ? this.#readNumber() : fixedLengths[wireType];
-    if (length === undefined) throw damaged();
-    return this.#at + length;
+    if (length === undefined) throw malformedError();
+    return this.#offset + length;
   }
 
   #readInteger(): WireInteger {
-    const start = this.#at;
+    const start = this.#offset;
     const value = this.#readNumber();
     if (value <= Number.MAX_SAFE_INTEGER) return value;
-    return this.#bytes.subarray(start, this.#at).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
+    return this.#bytes.subarray(start, this.#offset).reduceRight((sum, one) => (sum << 7n) | BigInt(one & 0x7f), 0n);
   }
 
   /** Reads a varint. Values above 2^53 are rounded. */
   #readNumber(): number {
     let value = 0;
     for (let count = 0, factor = 1; count < 10; count += 1, factor *= 128) {
-      const byte = this.#bytes[this.#at++];
+      const byte = this.#bytes[this.#offset++];
       if (byte === undefined) break;
       if (byte < 0x80) return count === 0 ? byte : value + byte * factor;
       value += (byte & 0x7f) * factor;
     }
-    throw damaged();
+    throw malformedError();
   }
 }
 
@@ -126,7 +126,7 @@ export class WireMessage {
 export const wireTypes = { integer: 0, double: 1, bytes: 2, float: 5 } as const;
 
 /** Creates the error for a payload that exceeds `fieldsMax`. */
-export function tooMany(): ClusterError {
+export function tooManyError(): ClusterError {
   return new ClusterError('too-large', `it has more than ${fieldsMax} metrics, rows or items`);
 }
 
@@ -135,7 +135,7 @@ export const fieldsMax = 50_000;
 const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** Creates the error for a malformed payload. */
-export function damaged(): ClusterError {
+export function malformedError(): ClusterError {
   return new ClusterError('protocol', 'it is not a Sparkplug B payload');
 }
 

@@ -17,7 +17,7 @@ import type {
   HostState,
   TransportMessage,
 } from '../../api/device.js';
-import { findJsonBody, isName, payloadFault } from '../payloads.js';
+import { findJsonBody, isName, payloadError } from '../payloads.js';
 import { Birth, writeMetric } from './birth.js';
 import { dataTypes, findMetricName, payloadFields, readMetricValue } from './metric-values.js';
 import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.js';
@@ -74,16 +74,16 @@ export class SparkplugProtocol implements DeviceProtocol {
 
   decode({ topic, payload, isRetained }: TransportMessage, client: DeviceClient): Decoded {
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
-    const place = findPlace(topic);
-    if (place === undefined) return unknownTopic;
-    if (isRetained !== true) return runSteps(this.#read(client, place, payload), place.origin.device);
+    const parsedTopic = findParsedTopic(topic);
+    if (parsedTopic === undefined) return unknownTopic;
+    if (isRetained !== true) return runSteps(this.#read(client, parsedTopic, payload), parsedTopic.origin.device);
     // Sparkplug forbids retained births and deaths, because they cannot be ordered. Ignore the payload and request a
     // rebirth, which an edge node that is alive will send.
-    const node = place.origin.via ?? place.origin.device;
+    const node = parsedTopic.origin.via ?? parsedTopic.origin.device;
     const all = this.#clients.get(client);
-    if (all !== undefined && all.bytes + edgeBytes > birthBytesMax) return payloadFault(birthsFullText);
+    if (all !== undefined && all.bytes + edgeBytes > birthBytesMax) return payloadError(birthsFullMessage);
     const edge = this.#edgeOf(client, node);
-    return edge.births.has(node.id) ? [] : this.#askForRebirth(edge, node);
+    return edge.births.has(node.id) ? [] : this.#requestRebirth(edge, node);
   }
 
   /** A subscription identifies no device: only a birth brings a device online. */
@@ -104,20 +104,20 @@ export class SparkplugProtocol implements DeviceProtocol {
     if (name === 'rebirth' || name === 'read') return this.#rebirth(node);
     const birth = client && this.#clients.get(client)?.byName.get(`${node.product}/${node.id}`)?.births.get(device.id);
     const values = name === 'write' ? input : { [name]: input };
-    if (!isRecord(values)) return payloadFault('the input of write is an object of metrics and their values');
+    if (!isRecord(values)) return payloadError('the input of write is an object of metrics and their values');
     const metrics = [];
     for (const [metric, value] of Object.entries(values)) {
       const known = birth?.find(metric);
-      if (known === undefined) return payloadFault(`the birth of ${device.id} has no metric ${describeGiven(metric)}`);
+      if (known === undefined) return payloadError(`the birth of ${device.id} has no metric ${describeGiven(metric)}`);
       const written = writeMetric(known, value);
-      if (written === undefined) return payloadFault(`${describeGiven(value)} does not fit the data type of ${metric}`);
+      if (written === undefined) return payloadError(`${describeGiven(value)} does not fit the data type of ${metric}`);
       metrics.push(written);
     }
     return this.#command(device, metrics.flat());
   }
 
-  *#read(client: DeviceClient, place: Place, payload: Uint8Array): Steps<Decoded> {
-    const { type, origin } = place;
+  *#read(client: DeviceClient, parsedTopic: ParsedTopic, payload: Uint8Array): Steps<Decoded> {
+    const { type, origin } = parsedTopic;
     const node = origin.via ?? origin.device;
     const message = yield* openPayload(payload);
     const { birth, bdSeq } = type.endsWith('DATA') ? {} : yield* readAnnouncement(type, message);
@@ -127,31 +127,36 @@ export class SparkplugProtocol implements DeviceProtocol {
     const hasGap = type !== 'NBIRTH' && isGap(edge.seq, seq);
     edge.seq = seq;
     if (type === 'NBIRTH') edge.bdSeq = bdSeq;
-    const changes = changeBirths(edge, place, birth);
-    const first = hasGap || !edge.births.has(node.id) ? [...this.#askForRebirth(edge, node), ...changes] : changes;
-    return type === 'DDEATH' ? first : yield* this.#readValues(edge, place, message, [...first]);
+    const changes = changeBirths(edge, parsedTopic, birth);
+    const first = hasGap || !edge.births.has(node.id) ? [...this.#requestRebirth(edge, node), ...changes] : changes;
+    return type === 'DDEATH' ? first : yield* this.#readValues(edge, parsedTopic, message, [...first]);
   }
 
-  /** Decodes the metrics into reports. The items in `waiting` are emitted before the first report. */
-  *#readValues(edge: Edge, { type, origin }: Place, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
+  /** Decodes the metrics into reports. The items in `leadingItems` are emitted before the first report. */
+  *#readValues(
+    edge: Edge,
+    { type, origin }: ParsedTopic,
+    message: WireMessage,
+    leadingItems: DecodedItem[],
+  ): Steps<Decoded> {
     const birth = edge.births.get(origin.device.id);
     const sentAt = message.integer(payloadFields.timestamp) ?? 0;
-    const ask = (): readonly DecodedItem[] => this.#askForRebirth(edge, origin.via ?? origin.device);
+    const requestRebirth = (): readonly DecodedItem[] => this.#requestRebirth(edge, origin.via ?? origin.device);
     let isKnown = birth !== undefined;
     const last =
       birth === undefined
-        ? [...ask(), ...waiting]
+        ? [...requestRebirth(), ...leadingItems]
         : yield* readInParts(message, (metrics) => {
             const { reports, unknown } = birth.read(metrics, origin, sentAt, type.endsWith('BIRTH'));
             isKnown = unknown === 0;
-            return [...(isKnown ? [] : ask()), ...waiting.splice(0), ...reports];
+            return [...(isKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
           });
     return isKnown || last.length > 0
       ? last
-      : payloadFault('its birth is not known; the edge node was asked for a rebirth');
+      : payloadError('its birth is not known; the edge node was asked for a rebirth');
   }
 
-  #askForRebirth(edge: Edge, node: DeviceRef): readonly DecodedItem[] {
+  #requestRebirth(edge: Edge, node: DeviceRef): readonly DecodedItem[] {
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) return [];
     edge.askedAtMs = nowMs;
@@ -186,18 +191,18 @@ const rebirthPauseMs = 5000;
 /** Estimated memory of one `Edge`, without its births. */
 const edgeBytes = 600;
 const birthBytesMax = 64 * 1024 * 1024;
-const birthsFullText = 'the births of this connection take more than 64 MiB';
+const birthsFullMessage = 'the births of this connection take more than 64 MiB';
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
   why: 'it is not a topic of Sparkplug B, such as spBv1.0/{group}/NDATA/{node}',
 };
 
-interface Place {
+interface ParsedTopic {
   readonly type: string;
   readonly origin: DeviceOrigin;
 }
 
-function findPlace(topic: string): Place | undefined {
+function findParsedTopic(topic: string): ParsedTopic | undefined {
   const [, product, type = '', id, node = ''] =
     /^spBv1\.0\/([^/]+)\/([ND](?:BIRTH|DATA|DEATH))\/(([^/]+)(?:\/[^/]+)?)$/.exec(topic) ?? [];
   if (!isName(product) || !isName(id) || type.startsWith('N') !== (id === node)) return undefined;
@@ -208,10 +213,10 @@ function isGap(last: WireInteger | undefined, next: WireInteger | undefined): bo
   return last !== undefined && next !== undefined && Number(next) % 256 !== (Number(last) + 1) % 256;
 }
 
-function changeBirths(edge: Edge, { type, origin }: Place, birth: Birth | undefined): readonly DecodedItem[] {
+function changeBirths(edge: Edge, { type, origin }: ParsedTopic, birth: Birth | undefined): readonly DecodedItem[] {
   if (type.endsWith('DATA')) return [];
   const { id } = origin.device;
-  forget(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
+  deleteBirths(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
   if (birth === undefined) return [{ kind: 'offline', ...origin }];
   reserve(edge.all, birth.bytes);
   edge.births.set(id, birth);
@@ -224,7 +229,7 @@ function changeBirths(edge: Edge, { type, origin }: Place, birth: Birth | undefi
  */
 function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
-  forget(edge, edge.births.keys());
+  deleteBirths(edge, edge.births.keys());
   edge.all.byName.delete(`${origin.device.product}/${origin.device.id}`);
   edge.all.bytes -= edgeBytes;
   return { kind: 'offline', ...origin };
@@ -247,7 +252,7 @@ function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: 
   return { birth, bdSeq };
 }
 
-function forget({ births, all }: Edge, ids: Iterable<string>): void {
+function deleteBirths({ births, all }: Edge, ids: Iterable<string>): void {
   for (const id of ids) {
     all.bytes -= births.get(id)?.bytes ?? 0;
     births.delete(id);
@@ -256,7 +261,7 @@ function forget({ births, all }: Edge, ids: Iterable<string>): void {
 
 function reserve(all: Edges, bytes: number): void {
   if (all.bytes + bytes > birthBytesMax) {
-    throw new ClusterError('overloaded', birthsFullText);
+    throw new ClusterError('overloaded', birthsFullMessage);
   }
   all.bytes += bytes;
 }

@@ -1,15 +1,15 @@
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 import { readField } from '../../../../base/errors.js';
-import type { FirmwareFacts } from '../../api/service-questions.js';
+import type { FirmwareMetadata } from '../../api/service-questions.js';
 import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.js';
-import { findJsonBody, payloadFault } from '../payloads.js';
+import { findJsonBody, payloadError } from '../payloads.js';
 import type { Body } from './thingsboard-payloads.js';
 
 /** The topic of a download by HTTP or CoAP. Its payload is JSON with `title`, `version`, `offset` and `length`. */
 export const downloadTopic = 'v2/fw/request/download';
 
 /** The shared attributes that announce an update. */
-function orderToAttributes({ title, version, size, sha256 }: FirmwareFacts): Body {
+function orderToAttributes({ title, version, size, sha256 }: FirmwareMetadata): Body {
   return {
     fw_title: title,
     fw_version: version,
@@ -38,16 +38,16 @@ export class FirmwareMessages {
     const [, id, chunk] = /^v2\/fw\/request\/(\d{1,16})\/chunk\/(\d{1,9})$/.exec(topic) ?? [];
     const text = payload.length > 16 ? undefined : bytesToText(payload).trim();
     if (id === undefined || text === undefined || !/^\d{0,9}$/.test(text)) {
-      return payloadFault('ask on v2/fw/request/ID/chunk/NUMBER, with the size of a chunk as the payload');
+      return payloadError('ask on v2/fw/request/ID/chunk/NUMBER, with the size of a chunk as the payload');
     }
     const last = this.#sizes.get(client);
     const size = Number(text) || (last?.id === id ? last.size : 0);
     this.#sizes.set(client, { id, size });
     // A clamped offset is past the end of any file.
     const offset = Math.min(size * Number(chunk), Number.MAX_SAFE_INTEGER);
-    const asks = { kind: 'firmware-part', offset, length: size || undefined } as const;
-    const answerTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
-    return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer(answerTopic, facts) };
+    const request = { kind: 'firmware-part', offset, length: size || undefined } as const;
+    const responseTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
+    return { kind: 'more', needs: { device, asks: request }, read: (result) => toResponse(responseTopic, result) };
   }
 }
 
@@ -56,10 +56,10 @@ function decodeDownload(device: DeviceRef, body: unknown): Decoded {
     readField(body, name),
   );
   if (typeof title !== 'string' || typeof version !== 'string' || !isCount(offset) || !isCount(length)) {
-    return payloadFault('give title and version, and integers as size and chunk');
+    return payloadError('give title and version, and integers as size and chunk');
   }
-  const asks = { kind: 'firmware-part', title, version, offset, length: length || undefined } as const;
-  return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer('', facts) };
+  const request = { kind: 'firmware-part', title, version, offset, length: length || undefined } as const;
+  return { kind: 'more', needs: { device, asks: request }, read: (result) => toResponse('', result) };
 }
 
 function isCount(value: unknown): value is number {
@@ -67,7 +67,7 @@ function isCount(value: unknown): value is number {
 }
 
 /** Builds the response with a chunk or an error. ThingsBoard sends both regardless of the client's subscriptions. */
-function toAnswer(topic: string, { part, error }: DirectoryAnswer = {}): Decoded {
+function toResponse(topic: string, { part, error }: DirectoryAnswer = {}): Decoded {
   const message = { qos: 0, headers: {}, isAnswer: true, isPushed: true } as const;
   if (error !== undefined) {
     return { kind: 'send', message: { ...message, topic: 'v2/fw/error', payload: textToBytes(error.message) } };

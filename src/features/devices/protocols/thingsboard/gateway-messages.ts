@@ -2,18 +2,18 @@ import { isRecord } from '../../../../config/faults.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
 import { ChildProducts } from '../child-products.js';
-import { isName, payloadFault, withFaults } from '../payloads.js';
+import { isName, payloadError, withErrors } from '../payloads.js';
 import { toSharedAttributes } from './firmware-messages.js';
 import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
 
 /** Product of the devices that do not specify one. */
-export const usualProduct = 'thingsboard';
+export const defaultProduct = 'thingsboard';
 
 /** Prefix of all topics of the gateway API. */
 export const gatewayBase = 'v1/gateway/';
 
 /** Creates a JSON response to the client that sent the request. */
-export function answerWith(topic: string, value: unknown): DecodedItem {
+export function respondWith(topic: string, value: unknown): DecodedItem {
   return { kind: 'send', message: { topic, payload: textToBytes(JSON.stringify(value)), qos: 1, headers: {} } };
 }
 
@@ -28,28 +28,29 @@ export class GatewayMessages {
     this.#children = new ChildProducts(clock);
   }
 
-  /** `what` is the part of the topic after `v1/gateway/`. */
-  decode(client: DeviceClient, via: DeviceRef, what: string, body: unknown): Decoded {
-    const [readOne, readEach] = [ofOneChild.get(what), ofEachChild.get(what)];
-    if (readOne === undefined && readEach === undefined) return payloadFault(`the gateway API has no topic ${what}`);
-    if (!isRecord(body)) return payloadFault('a message of a gateway is a JSON object');
+  /** `subtopic` is the part of the topic after `v1/gateway/`. */
+  decode(client: DeviceClient, via: DeviceRef, subtopic: string, body: unknown): Decoded {
+    const [readOne, readEach] = [singleChildReaders.get(subtopic), multiChildReaders.get(subtopic)];
+    if (readOne === undefined && readEach === undefined)
+      return payloadError(`the gateway API has no topic ${subtopic}`);
+    if (!isRecord(body)) return payloadError('a message of a gateway is a JSON object');
     const named = readOne === undefined ? Object.keys(body) : [body['device']];
-    if (named.length > childrenMax) return payloadFault(namesRule);
+    if (named.length > childrenMax) return payloadError(namesRule);
     const ids = named.filter(isName);
     return this.#children.resolve(client, via, ids, (findProduct) => {
       const items: DecodedItem[] = [];
-      const faults = ids.length < named.length ? [namesRule] : [];
+      const errors = ids.length < named.length ? [namesRule] : [];
       for (const id of ids) {
         // As in ThingsBoard, the type applies only to a device that is not known yet.
         const type =
-          what === 'connect' && isName(body['type']) && body['type'] !== 'default' ? body['type'] : undefined;
-        const device = { product: findProduct(id) ?? type ?? usualProduct, id };
+          subtopic === 'connect' && isName(body['type']) && body['type'] !== 'default' ? body['type'] : undefined;
+        const device = { product: findProduct(id) ?? type ?? defaultProduct, id };
         if (type !== undefined) this.#children.set(client, via, device);
         const read = readOne?.({ device, via }, body) ?? readEach?.({ device, via }, body[id]);
-        if (read === undefined) faults.push(`${gatewayBase}${what} has a wrong form for ${id}`);
-        else if (items.push(...read) > reportsMax) return payloadFault(`a message has at most ${reportsMax} reports`);
+        if (read === undefined) errors.push(`${gatewayBase}${subtopic} has a wrong form for ${id}`);
+        else if (items.push(...read) > reportsMax) return payloadError(`a message has at most ${reportsMax} reports`);
       }
-      return withFaults(items, faults, { sender: via });
+      return withErrors(items, errors, { sender: via });
     });
   }
 }
@@ -57,7 +58,7 @@ export class GatewayMessages {
 type Read<Value> = (origin: DeviceOrigin, value: Value) => readonly DecodedItem[] | undefined;
 
 /** Readers of the topics whose payload names one child in its `device` field. */
-const ofOneChild = new Map<string, Read<Body>>([
+const singleChildReaders = new Map<string, Read<Body>>([
   ['connect', (origin) => [{ kind: 'online', ...origin }]],
   ['disconnect', (origin) => [{ kind: 'offline', ...origin }]],
   ['rpc', readReply],
@@ -65,7 +66,7 @@ const ofOneChild = new Map<string, Read<Body>>([
 ]);
 
 /** Readers of the topics whose payload has one key for each child. */
-const ofEachChild = new Map<string, Read<unknown>>([
+const multiChildReaders = new Map<string, Read<unknown>>([
   ['telemetry', findReports],
   [
     'attributes',
@@ -91,14 +92,14 @@ function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Bo
     {
       kind: 'more',
       needs: { device, via, asks: { kind: 'attributes' } },
-      read: (facts) => {
+      read: (result) => {
         const values = {
-          ...pickKeys(facts?.properties, clientKeys),
-          ...pickKeys(toSharedAttributes(facts), sharedKeys),
+          ...pickKeys(result?.properties, clientKeys),
+          ...pickKeys(toSharedAttributes(result), sharedKeys),
         };
         const [value] = Object.values(values);
         const found = isSingle || value === undefined ? { value } : { values };
-        return answerWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });
+        return respondWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });
       },
     },
   ];

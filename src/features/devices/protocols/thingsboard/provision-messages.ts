@@ -2,8 +2,8 @@ import { isRecord } from '../../../../config/faults.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DirectoryAnswer } from '../../api/device.js';
 import { provisionUser } from '../../api/login-pass.js';
-import { isName, payloadFault } from '../payloads.js';
-import { usualProduct } from './gateway-messages.js';
+import { isName, payloadError } from '../payloads.js';
+import { defaultProduct } from './gateway-messages.js';
 import { findLooseJson } from './thingsboard-payloads.js';
 
 /** Maximum size of a provisioning request. It is small, because unauthenticated clients send it. */
@@ -13,12 +13,12 @@ const requestBytesMax = 8192;
 export function decodeProvision(payload: Uint8Array): Decoded {
   const body = payload.length > requestBytesMax ? undefined : findLooseJson(payload);
   if (!isRecord(body)) {
-    return payloadFault(`a request for provisioning is a JSON object of up to ${requestBytesMax} bytes`);
+    return payloadError(`a request for provisioning is a JSON object of up to ${requestBytesMax} bytes`);
   }
   const { provisionDeviceKey: key, provisionDeviceSecret: secret, credentialsType = 'ACCESS_TOKEN', token = '' } = body;
   const id = body['deviceName'] === '' ? undefined : (body['deviceName'] ?? undefined);
   if (typeof key !== 'string' || typeof secret !== 'string' || (id !== undefined && !isName(id))) {
-    return payloadFault('give provisionDeviceKey, provisionDeviceSecret, and a deviceName of up to 128 characters');
+    return payloadError('give provisionDeviceKey, provisionDeviceSecret, and a deviceName of up to 128 characters');
   }
   // A token chosen by the device could equal that of another device, which would lock out both.
   if (credentialsType !== 'ACCESS_TOKEN' || token !== '') {
@@ -26,7 +26,7 @@ export function decodeProvision(payload: Uint8Array): Decoded {
       error: { code: 'invalid-value', message: 'this server gives only access tokens that it has chosen' },
     });
   }
-  const device = { product: usualProduct, id: provisionUser };
+  const device = { product: defaultProduct, id: provisionUser };
   return { kind: 'more', needs: { device, asks: { kind: 'provision-by-key', key, secret, id } }, read: toResponse };
 }
 

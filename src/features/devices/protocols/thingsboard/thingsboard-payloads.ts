@@ -54,6 +54,6 @@ export function findKeys(keys: unknown): readonly string[] | undefined {
 
 /** Returns the values with the given keys, or all values if `keys` is undefined. */
 export function pickKeys(values: Body | undefined, keys: readonly string[] | undefined): Body {
-  const wanted = keys && new Set(keys);
-  return Object.fromEntries(Object.entries(values ?? {}).filter(([name]) => wanted?.has(name) !== false));
+  const requested = keys && new Set(keys);
+  return Object.fromEntries(Object.entries(values ?? {}).filter(([name]) => requested?.has(name) !== false));
 }

@@ -16,9 +16,9 @@ import type {
   TransportMessage,
 } from '../../api/device.js';
 import { findName, nameToRef } from '../../directory/device-name.js';
-import { isName, payloadFault, valueToPayload } from '../payloads.js';
+import { isName, payloadError, valueToPayload } from '../payloads.js';
 import { FirmwareMessages, toSharedAttributes } from './firmware-messages.js';
-import { answerWith, gatewayBase, GatewayMessages, usualProduct } from './gateway-messages.js';
+import { respondWith, gatewayBase, GatewayMessages, defaultProduct } from './gateway-messages.js';
 import { decodeProvision } from './provision-messages.js';
 import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.js';
 import {
@@ -65,15 +65,15 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     // Tenants cannot provision here, because the key identifies a product of the operator.
     if (topic === provisionTopic) return client.tenant === undefined ? decodeProvision(payload) : unknownTopic;
     const device = findDevice(client);
-    if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
+    if (device === undefined) return payloadError('a device of ThingsBoard gives its access token as the user name');
     if (topic.startsWith('v2/fw/')) {
-      const asked = this.#firmware.decode(message, client, device);
-      return 'fault' in asked ? { ...asked, sender: device } : asked;
+      const firmwareResult = this.#firmware.decode(message, client, device);
+      return 'fault' in firmwareResult ? { ...firmwareResult, sender: device } : firmwareResult;
     }
     const body = findLooseJson(payload);
     const decoded = topic.startsWith(gatewayBase)
       ? this.#gateways.decode(client, device, topic.slice(gatewayBase.length), body)
-      : this.#decodeOwn(client, device, topic, body ?? bytesToText(payload));
+      : this.#decodeDeviceMessage(client, device, topic, body ?? bytesToText(payload));
     if ('fault' in decoded) return { ...decoded, sender: device };
     return response === undefined ? decoded : [decoded, accepted].flat();
   }
@@ -104,7 +104,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const { name, input, via, sequence = 1 } = command;
     if (name === 'write') {
-      if (!isRecord(input)) return payloadFault('the input of write is an object of shared attributes');
+      if (!isRecord(input)) return payloadError('the input of write is an object of shared attributes');
       return via === undefined
         ? toCommand(this.#topicOf(client, 'attributes'), input)
         : toCommand(`${gatewayBase}attributes`, { device: device.id, data: input });
@@ -112,7 +112,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     if (name === 'rpc/response') {
       const { id, output = {} } = isRecord(input) ? input : {};
       if (!Number.isSafeInteger(id) || via !== undefined) {
-        return payloadFault('give the id of the event rpc, and output');
+        return payloadError('give the id of the event rpc, and output');
       }
       return toCommand(this.#topicOf(client, 'rpcResponse') + String(id), output);
     }
@@ -124,54 +124,56 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     return toCommand(topic, client?.isPooled === true ? { id, ...request } : request, id);
   }
 
-  #decodeOwn(client: DeviceClient, device: DeviceRef, topic: string, body: unknown): Decoded {
+  #decodeDeviceMessage(client: DeviceClient, device: DeviceRef, topic: string, body: unknown): Decoded {
     if (topic === 'v1/devices/me/claim') return { kind: 'event', device, event: 'claim', data: body };
     const found = findDeviceTopic(topic);
     if (found === undefined || found.what === 'attributesResponse') {
-      return payloadFault(`${topic} is not served here; protobuf is missing`);
+      return payloadError(`${topic} is not served here; protobuf is missing`);
     }
     const { what, id } = found;
     if (what === 'rpcResponse') return { kind: 'reply', device, commandId: id, success: true, output: body };
     if (what === 'telemetry') {
-      return findReports({ device }, body) ?? payloadFault('telemetry is a JSON object, or a list of objects');
+      return findReports({ device }, body) ?? payloadError('telemetry is a JSON object, or a list of objects');
     }
-    if (!isRecord(body)) return payloadFault('a message of ThingsBoard is a JSON object');
+    if (!isRecord(body)) return payloadError('a message of ThingsBoard is a JSON object');
     if (what === 'attributes') return { kind: 'report', device, properties: body };
-    return what === 'rpcRequest' ? this.#onCall(client, device, found, body) : this.#onAsk(client, device, found, body);
+    return what === 'rpcRequest'
+      ? this.#onCall(client, device, found, body)
+      : this.#onAttributesRequest(client, device, found, body);
   }
 
   #onCall(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, { method, params }: Body): Decoded {
-    if (!isName(method)) return payloadFault('a call needs a method');
+    if (!isName(method)) return payloadError('a call needs a method');
     if (method !== 'getSessionLimits') {
       return { kind: 'event', device, event: 'rpc', data: { id: Number(id), method, params: params ?? null } };
     }
     // ThingsBoard clients send nothing until they get a response to this call. After an error they use their own
     // defaults.
-    return answerWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
+    return respondWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
   }
 
   /**
    * Handles an attribute request. Shared attributes are the settings, desired values and firmware update of the device.
    * Client attributes are its latest values.
    */
-  #onAsk(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
+  #onAttributesRequest(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
     const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
     return {
       kind: 'more',
       needs: { device, asks: { kind: 'attributes' } },
-      read: (facts) => {
+      read: (result) => {
         const parts = Object.entries({
-          client: pickKeys(facts?.properties, clientKeys ?? unnamed),
-          shared: pickKeys(toSharedAttributes(facts), sharedKeys ?? unnamed),
+          client: pickKeys(result?.properties, clientKeys ?? unnamed),
+          shared: pickKeys(toSharedAttributes(result), sharedKeys ?? unnamed),
         }).filter(([, values]) => Object.keys(values).length > 0);
-        return answerWith(this.#topicOf(client, 'attributesResponse', form) + id, Object.fromEntries(parts));
+        return respondWith(this.#topicOf(client, 'attributesResponse', form) + id, Object.fromEntries(parts));
       },
     };
   }
 
-  #topicOf(client: DeviceClient | undefined, what: keyof TopicForm, usual = longForm): string {
-    return ((client && this.#forms.get(client)?.[what]) ?? usual)[what];
+  #topicOf(client: DeviceClient | undefined, what: keyof TopicForm, defaultForm = longForm): string {
+    return ((client && this.#forms.get(client)?.[what]) ?? defaultForm)[what];
   }
 }
 
@@ -184,7 +186,7 @@ const unknownTopic: DeviceFault = {
 const accepted: DecodedItem = { kind: 'send', message: { topic: '', payload: emptyBytes, qos: 0, headers: {} } };
 
 function findDevice({ user = '' }: DeviceClient): DeviceRef | undefined {
-  const name = findName(user.includes('/') ? user : { product: usualProduct, id: user });
+  const name = findName(user.includes('/') ? user : { product: defaultProduct, id: user });
   return name === undefined ? undefined : nameToRef(name);
 }
 

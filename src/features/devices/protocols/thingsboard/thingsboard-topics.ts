@@ -45,7 +45,7 @@ const shortForms = ['', '/j'].map((json): TopicForm => ({
   rpcResponse: `v2/r/res${json}/`,
 }));
 
-const uses = [
+const topicKinds = [
   'telemetry',
   'attributes',
   'attributesRequest',
@@ -53,8 +53,8 @@ const uses = [
   'rpcRequest',
   'rpcResponse',
 ] as const;
-const byStart = new Map(
-  [longForm, ...shortForms].flatMap((form) => uses.map((what) => [form[what], { what, form }] as const)),
+const byPrefix = new Map(
+  [longForm, ...shortForms].flatMap((form) => topicKinds.map((what) => [form[what], { what, form }] as const)),
 );
 
 /** Whether a topic or filter belongs to the device API or the gateway API. */
@@ -67,7 +67,7 @@ export function isThingsBoardTopic(topic: string): boolean {
 /** Parses a topic of the device API, or a filter with a wildcard for the id. */
 export function findDeviceTopic(topic: string): DeviceTopic | undefined {
   const [, start = topic, id = ''] = /^(.*\/)(-?\d{1,16}|[+#])$/.exec(topic) ?? [];
-  const found = byStart.get(start);
+  const found = byPrefix.get(start);
   return found === undefined || (id === '' && start.endsWith('/')) ? undefined : { ...found, id };
 }
 

@@ -34,10 +34,10 @@ const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
  * The backoff is reset only after a connection has lasted this long, so that two clients with the same name do not
  * evict each other in a tight loop.
  */
-const steadyMs = 10_000;
-const provisionAnswerMs = 30_000;
+const stableConnectionMs = 10_000;
+const provisionTimeoutMs = 30_000;
 const restartMs = 200;
-const failureText = 'simulated failure';
+const failureMessage = 'simulated failure';
 
 /**
  * State machine of one simulated device that speaks the JSON protocol. `DeviceDriver` feeds it connection events and
@@ -76,12 +76,12 @@ export class DeviceMachine {
   /** Time of the next event. Infinite unless the device is online and its model has events. */
   #eventMs = Infinity;
   /** Whether this connection has subscribed to file chunks. */
-  #hearsParts = false;
+  #isSubscribedToChunks = false;
   #update: DeviceUpdate | undefined;
   /** Last update progress, until the broker acknowledges it. It is resent after a reconnect. */
   #unconfirmed: UpdateProgress | undefined;
   /** Failure of the last update. It is resent if the same order arrives again. */
-  #failure: UpdateProgress | undefined;
+  #updateFailure: UpdateProgress | undefined;
 
   constructor(plan: DevicePlan, traits: DeviceTraits, at: Moment, effects: DeviceEffects) {
     this.name = `${plan.product.name}/${traits.id}`;
@@ -114,7 +114,7 @@ export class DeviceMachine {
     if (nowMs >= this.#eventMs) this.#sendEvent(at);
     if (nowMs < this.#dueMs) return;
     if (this.#state === 'waiting') this.#connect();
-    else if (this.#state === 'provisioning') this.#giveUp(nowMs, 'provisioning got no answer');
+    else if (this.#state === 'provisioning') this.#abortProvisioning(nowMs, 'provisioning got no answer');
     else {
       const { everyMs } = this.#plan;
       // Skip the reports that were missed while the process was busy.
@@ -128,8 +128,8 @@ export class DeviceMachine {
     const { nowMs } = at;
     if (this.#usesSecret) {
       this.#state = 'provisioning';
-      this.#dueMs = nowMs + provisionAnswerMs;
-      return this.#say('ask/provision', { id: 'provision' });
+      this.#dueMs = nowMs + provisionTimeoutMs;
+      return this.#publish('ask/provision', { id: 'provision' });
     }
     const { everyMs, eventEveryMs, product } = this.#plan;
     this.#state = 'online';
@@ -145,7 +145,7 @@ export class DeviceMachine {
 
   /** Called when the connection has failed or closed. */
   lost(nowMs: number, why: string, isLoginRefused = false): void {
-    if (nowMs - this.#onlineSinceMs >= steadyMs) this.#failures = 0;
+    if (nowMs - this.#onlineSinceMs >= stableConnectionMs) this.#failures = 0;
     // The cluster may have forgotten the device, so try provisioning. If it still knows the device, it refuses the
     // secret, and the password is retried.
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
@@ -170,8 +170,8 @@ export class DeviceMachine {
     }
     const body = findJson(payload);
     const id = readField(body, 'id');
-    if (kind === 'command' && typeof id === 'string') this.#obey(at, id, name, readField(body, 'input'));
-    else if (kind === 'answer' && name === 'file') this.#update?.interrupt(at.nowMs, answerToError(body));
+    if (kind === 'command' && typeof id === 'string') this.#handleCommand(at, id, name, readField(body, 'input'));
+    else if (kind === 'answer' && name === 'file') this.#update?.interrupt(at.nowMs, responseToError(body));
     else if (kind === 'answer' && name === 'provision') this.#onProvision(at.nowMs, body);
   }
 
@@ -188,10 +188,10 @@ export class DeviceMachine {
     this.#dueMs = untilMs;
     this.#eventMs = Infinity;
     this.#onlineSinceMs = Infinity;
-    this.#hearsParts = false;
+    this.#isSubscribedToChunks = false;
   }
 
-  #giveUp(nowMs: number, why: string): void {
+  #abortProvisioning(nowMs: number, why: string): void {
     this.#effects.disconnect();
     this.#usesSecret = this.#password === undefined;
     this.lost(nowMs, why);
@@ -206,7 +206,8 @@ export class DeviceMachine {
   #onProvision(nowMs: number, body: unknown): void {
     if (this.#state !== 'provisioning') return;
     const password = readField(readField(body, 'output'), 'password');
-    if (typeof password !== 'string') return this.#giveUp(nowMs, `provisioning failed: ${answerToError(body)}`);
+    if (typeof password !== 'string')
+      return this.#abortProvisioning(nowMs, `provisioning failed: ${responseToError(body)}`);
     this.#password = password;
     this.#usesSecret = false;
     this.#failures = 0;
@@ -215,14 +216,14 @@ export class DeviceMachine {
     return this.#wait(nowMs);
   }
 
-  #obey(at: Moment, id: string, name: string, input: unknown): void {
+  #handleCommand(at: Moment, id: string, name: string, input: unknown): void {
     const order = name === 'firmware' ? findOrder(input) : undefined;
     if (order !== undefined) {
-      this.#say('reply', { id });
-      return this.#takeOrder(at, order);
+      this.#publish('reply', { id });
+      return this.#handleOrder(at, order);
     }
     const outcome = this.#run(name, input, at.wallMs);
-    this.#say('reply', { id, ...outcome });
+    this.#publish('reply', { id, ...outcome });
     if ('error' in outcome) return this.#effects.emit({ kind: 'refusal' });
     this.#effects.emit({ kind: name === 'write' ? 'write' : 'command' });
     const mayHaveChanged = name === 'write' || (name !== 'read' && this.#traits.behavior?.command !== undefined);
@@ -230,7 +231,7 @@ export class DeviceMachine {
   }
 
   #run(name: string, input: unknown, wallMs: number): Outcome {
-    if (this.#traits.fails.includes(name === 'write' ? name : 'command')) return { error: failureText };
+    if (this.#traits.fails.includes(name === 'write' ? name : 'command')) return { error: failureMessage };
     if (name === 'write') return this.values.write(input);
     if (name === 'read') return this.values.read(input);
     if (name === 'firmware' && this.#plan.product.commands?.[name] === undefined) {
@@ -239,12 +240,12 @@ export class DeviceMachine {
     return this.values.run(name, input, wallMs);
   }
 
-  #takeOrder(at: Moment, order: FirmwareOrder): void {
+  #handleOrder(at: Moment, order: FirmwareOrder): void {
     const [effects, known] = [this.#effects, this.#update];
     const isRepeated = known?.order.id === order.id;
     effects.emit({ kind: 'order', id: order.id, isRepeated });
     if (isRepeated && !known.isEnded) known.order = order;
-    else if (isRepeated && this.#failure !== undefined) this.#sendProgress(this.#failure);
+    else if (isRepeated && this.#updateFailure !== undefined) this.#sendProgress(this.#updateFailure);
     else {
       if (known?.isEnded === false) {
         known.end();
@@ -259,15 +260,15 @@ export class DeviceMachine {
   #startUpdate(nowMs: number, order: FirmwareOrder): void {
     const effects = this.#effects;
     const device = { plan: this.#plan, random: this.#random, isFailing: this.#traits.fails.includes('update') };
-    this.#failure = undefined;
+    this.#updateFailure = undefined;
     this.#update = new DeviceUpdate(order, device, {
       fetch: (url, offset) => effects.fetch(url, offset),
       endFetch: () => effects.endFetch(),
-      requestChunk: (part) => this.#askPart(part),
+      requestChunk: (part) => this.#requestChunk(part),
       progress: (progress) => {
         this.#sendProgress(progress);
         if (progress.state !== 'failed') return;
-        this.#failure = progress;
+        this.#updateFailure = progress;
         effects.emit({ kind: 'update-failed', id: order.id, why: progress.error });
       },
       installed: (atMs) => {
@@ -281,12 +282,12 @@ export class DeviceMachine {
     this.#update.start(nowMs);
   }
 
-  #askPart(part: object): boolean {
+  #requestChunk(part: object): boolean {
     if (this.#state !== 'online') return false;
     // Subscribe only when needed, because a gateway of an earlier release refuses this filter.
-    if (!this.#hearsParts) this.#effects.subscribe(`${this.name}/answer/#`);
-    this.#hearsParts = true;
-    this.#say('ask/file', part);
+    if (!this.#isSubscribedToChunks) this.#effects.subscribe(`${this.name}/answer/#`);
+    this.#isSubscribedToChunks = true;
+    this.#publish('ask/file', part);
     return true;
   }
 
@@ -311,7 +312,7 @@ export class DeviceMachine {
     this.#effects.emit(reported);
   }
 
-  #say(what: string, body: object): void {
+  #publish(what: string, body: object): void {
     this.#effects.publish(`${this.name}/${what}`, JSON.stringify(body), 1);
   }
 }
@@ -327,7 +328,7 @@ function findJson(payload: Uint8Array): unknown {
   }
 }
 
-function answerToError(body: unknown): string {
+function responseToError(body: unknown): string {
   const error = readField(body, 'error') ?? 'the answer cannot be read';
   const text = readField(error, 'message') ?? error;
   return (typeof text === 'string' ? text : toJson(text)).slice(0, 200);

@@ -26,7 +26,7 @@ export interface UpdateEffects {
 /** Number of consecutive download failures without progress at which the update fails. */
 const attemptsMax = 8;
 const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
-const partAnswerMs = 15_000;
+const chunkTimeoutMs = 15_000;
 const percentStep = 25;
 
 /** Parses the input of the `firmware` command. Returns `undefined` if it is not a valid order. */
@@ -34,8 +34,8 @@ export function findOrder(input: unknown): FirmwareOrder | undefined {
   const [id, title, version, size, sha256, url, ticket] = orderFields.map((name) => readField(input, name));
   if (typeof id !== 'string' || typeof version !== 'string' || typeof sha256 !== 'string') return undefined;
   if (typeof size !== 'number' || !Number.isSafeInteger(size) || size < 0) return undefined;
-  const texts = { title: typeof title === 'string' ? title : '', ticket: typeof ticket === 'string' ? ticket : '' };
-  return { id, version, size, sha256, ...texts, ...(typeof url === 'string' && { url }) };
+  const strings = { title: typeof title === 'string' ? title : '', ticket: typeof ticket === 'string' ? ticket : '' };
+  return { id, version, size, sha256, ...strings, ...(typeof url === 'string' && { url }) };
 }
 
 const orderFields = ['id', 'title', 'version', 'size', 'sha256', 'url', 'ticket'];
@@ -78,7 +78,7 @@ export class DeviceUpdate {
     this.#effects.progress({ id: this.order.id, state: 'downloading', percent: 0 });
     if (this.#plan.download === 'skip') return this.#install(nowMs);
     this.#hash = this.#plan.createHash();
-    return this.order.size === 0 ? this.#check(nowMs) : this.#ask(nowMs);
+    return this.order.size === 0 ? this.#check(nowMs) : this.#request(nowMs);
   }
 
   /** Handles downloaded bytes. Bytes that were already received are skipped. */
@@ -94,7 +94,7 @@ export class DeviceUpdate {
     const percent = Math.floor((100 * end) / size / percentStep) * percentStep;
     if (percent > this.#percent) this.#effects.progress({ id, state: 'downloading', percent });
     this.#percent = percent;
-    return this.#url === undefined ? this.#ask(nowMs) : undefined;
+    return this.#url === undefined ? this.#request(nowMs) : undefined;
   }
 
   /** Handles a failed download. It resumes at the same offset after a backoff. */
@@ -110,13 +110,13 @@ export class DeviceUpdate {
    * Called after a reconnect. Requests the current chunk again, because it may have been lost with the old connection.
    */
   resume(nowMs: number): void {
-    if (this.#state === 'downloading' && this.#url === undefined) this.#ask(nowMs);
+    if (this.#state === 'downloading' && this.#url === undefined) this.#request(nowMs);
   }
 
   tick(nowMs: number): void {
     if (nowMs < this.nextMs) return;
-    if (this.#state === 'pausing') return this.#ask(nowMs);
-    if (this.#state === 'downloading') return this.interrupt(nowMs, `no part within ${partAnswerMs / 1000} s`);
+    if (this.#state === 'pausing') return this.#request(nowMs);
+    if (this.#state === 'downloading') return this.interrupt(nowMs, `no part within ${chunkTimeoutMs / 1000} s`);
     if (this.#isFailing) return this.#fail('simulated failure');
     this.end();
     return this.#effects.installed(nowMs);
@@ -133,14 +133,14 @@ export class DeviceUpdate {
     return this.#plan.download === 'auto' ? this.order.url : undefined;
   }
 
-  #ask(nowMs: number): void {
+  #request(nowMs: number): void {
     const { ticket, size } = this.order;
     const [url, offset] = [this.#url, this.#received];
     this.#state = 'downloading';
     this.nextMs = Infinity;
     if (url !== undefined) this.#effects.fetch(url, offset);
     else if (this.#effects.requestChunk({ ticket, offset, length: Math.min(this.#plan.partBytes, size - offset) })) {
-      this.nextMs = nowMs + partAnswerMs;
+      this.nextMs = nowMs + chunkTimeoutMs;
     }
   }
 

@@ -10,7 +10,7 @@ export type Outcome = { readonly output?: unknown } | { readonly error: string }
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Properties that devices report if their product defines none. The reports of such a product are not validated. */
-const usualProperties: Readonly<Record<string, ValueModel>> = { temperature: { type: 'number' } };
+const defaultProperties: Readonly<Record<string, ValueModel>> = { temperature: { type: 'number' } };
 
 /** Maximum number of values. Without a model, commands could write any number of names. */
 const valuesMax = 1000;
@@ -22,7 +22,7 @@ export class DeviceValues {
   readonly #behavior: DeviceBehavior | undefined;
   readonly #values = new Map<string, unknown>();
   /** Properties that do not drift, because they were written or come from `behavior.measure`. */
-  #fixed: Set<string> | undefined;
+  #pinned: Set<string> | undefined;
   #measuredMs: number;
 
   constructor(plan: DevicePlan, random: Random, { nowMs, wallMs }: Moment, behavior?: DeviceBehavior) {
@@ -57,13 +57,13 @@ export class DeviceValues {
   measure({ nowMs, wallMs }: Moment, isFull: boolean): Fields {
     const { firmwareProperty } = this.#plan;
     const source = { random: this.#random, wallMs };
-    this.#fix(this.#askProgram(nowMs));
+    this.#pin(this.#callMeasure(nowMs));
     const report: [string, unknown][] = [];
     for (const [name, value] of this.#values) {
       const model = this.#findModel(name);
       const isVersion = name === firmwareProperty;
       if (isVersion && model === undefined && !isFull) continue;
-      const stays = model === undefined || isVersion || this.#fixed?.has(name) === true;
+      const stays = model === undefined || isVersion || this.#pinned?.has(name) === true;
       const next = stays ? value : driftValue(name, model, value, source);
       this.#values.set(name, next);
       report.push([name, next]);
@@ -96,7 +96,7 @@ export class DeviceValues {
     }
     const added = Object.keys(input).filter((name) => !this.#values.has(name)).length;
     if (added > 0 && this.#values.size + added > valuesMax) return { error: `it holds at most ${valuesMax} values` };
-    this.#fix(input);
+    this.#pin(input);
     return { output: input };
   }
 
@@ -117,7 +117,7 @@ export class DeviceValues {
   }
 
   get #models(): Readonly<Record<string, ValueModel>> {
-    return this.#plan.product.properties ?? (this.#behavior?.measure === undefined ? usualProperties : {});
+    return this.#plan.product.properties ?? (this.#behavior?.measure === undefined ? defaultProperties : {});
   }
 
   #findModel(name: string): ValueModel | undefined {
@@ -125,7 +125,7 @@ export class DeviceValues {
     return Object.hasOwn(models, name) ? models[name] : undefined;
   }
 
-  #askProgram(nowMs: number): Fields | undefined {
+  #callMeasure(nowMs: number): Fields | undefined {
     const elapsedMs = nowMs - this.#measuredMs;
     this.#measuredMs = nowMs;
     try {
@@ -135,11 +135,11 @@ export class DeviceValues {
     }
   }
 
-  #fix(values: object | undefined): void {
+  #pin(values: object | undefined): void {
     if (values === undefined) return;
     for (const [name, value] of Object.entries(values)) {
       this.#values.set(name, value);
-      (this.#fixed ??= new Set()).add(name);
+      (this.#pinned ??= new Set()).add(name);
     }
   }
 }

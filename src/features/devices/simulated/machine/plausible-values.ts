@@ -16,7 +16,7 @@ interface Band {
 }
 
 /** Typical ranges, selected by the unit or else by a word in the name. The first matching row wins. */
-const usualBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, high: number, grows?: true])[] = [
+const typicalBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, high: number, grows?: true])[] = [
   [/energy|total|count$|counter|uptime/i, /^k?Wh$/i, 100, 10_000, true],
   [/humid/i, /^%RH$/i, 35, 65],
   [/^$/, /^(°F|\[degF\]|degreeFahrenheit)$/, 64, 79],
@@ -124,17 +124,17 @@ function drawObject(model: ValueModel, source: ValueSource, depth: number): unkn
 
 /** The nearest number that the model accepts, with as few digits as a sensor would send. */
 function findNumber(
-  wanted: number,
+  target: number,
   { low, high, grows }: Band,
   { type, min = -Infinity, max = Infinity }: ValueModel,
 ): number | undefined {
   const isWhole = type === 'integer';
-  const [least, most] = isWhole ? [Math.ceil(min), Math.floor(max)] : [min, max];
-  if (least > most) return undefined;
+  const [lowerBound, upperBound] = isWhole ? [Math.ceil(min), Math.floor(max)] : [min, max];
+  if (lowerBound > upperBound) return undefined;
   const needed = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
-  const rounded = Number(wanted.toFixed(isWhole ? 0 : needed));
+  const rounded = Number(target.toFixed(isWhole ? 0 : needed));
   // Adding 0 turns -0 into 0.
-  return Math.min(most, Math.max(least, rounded)) + 0;
+  return Math.min(upperBound, Math.max(lowerBound, rounded)) + 0;
 }
 
 function bandOf(name: string, model: ValueModel): Band {
@@ -146,13 +146,16 @@ function bandOf(name: string, model: ValueModel): Band {
 }
 
 function chooseBand(name: string, { unit, min = -Infinity, max = Infinity }: ValueModel): Band {
-  const usual =
-    usualBands.find(([, units]) => unit !== undefined && unit !== '' && units.test(unit)) ??
-    usualBands.find(([names]) => names.test(name));
-  const [, , low = 0, high = 100, grows = false] = usual ?? [];
+  const typical =
+    typicalBands.find(([, units]) => unit !== undefined && unit !== '' && units.test(unit)) ??
+    typicalBands.find(([names]) => names.test(name));
+  const [, , low = 0, high = 100, grows = false] = typical ?? [];
   const isClosed = Number.isFinite(min) && Number.isFinite(max);
-  if (low >= min && high <= max && (usual !== undefined || !isClosed)) return { low, high, grows };
-  const [least, most] = [Math.max(min, -numberMax), Math.min(max, numberMax)];
-  if (isClosed) return { low: least + (most - least) / 4, high: most - (most - least) / 4, grows };
-  return Number.isFinite(min) ? { low: least, high: least + 100, grows } : { low: most - 100, high: most, grows };
+  if (low >= min && high <= max && (typical !== undefined || !isClosed)) return { low, high, grows };
+  const [lowerBound, upperBound] = [Math.max(min, -numberMax), Math.min(max, numberMax)];
+  if (isClosed)
+    return { low: lowerBound + (upperBound - lowerBound) / 4, high: upperBound - (upperBound - lowerBound) / 4, grows };
+  return Number.isFinite(min)
+    ? { low: lowerBound, high: lowerBound + 100, grows }
+    : { low: upperBound - 100, high: upperBound, grows };
 }

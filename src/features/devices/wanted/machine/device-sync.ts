@@ -2,10 +2,10 @@ import { withoutUndefined } from '../../../../base/option-checks.js';
 import type { Random } from '../../../../base/random.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { WantedState } from '../../api/wanted-state.js';
-import { isReached, optionsOf, type Values, type Wish } from './wish.js';
+import { isReached, optionsOf, type Values, type DesiredSpec } from './wish.js';
 
 /** The effective desired values of one device, merged from its own, those of its labels and those of its product. */
-export interface Goal extends Pick<Wish, 'values' | 'options'> {
+export interface Goal extends Pick<DesiredSpec, 'values' | 'options'> {
   /** Hash of the other fields. Never 0. */
   readonly digest: number;
   /** Reason why some desired values were omitted. */
@@ -37,7 +37,7 @@ export interface Sync {
 }
 
 /** Current information about a device, from which `reviewSync` decides. */
-export interface Facts {
+export interface SyncInput {
   readonly goal: Goal | undefined;
   readonly reported: ReadonlyMap<string, unknown>;
   /** The device's connection, if it has one. */
@@ -59,44 +59,44 @@ export interface Review {
 }
 
 /** Result of a write. With `unknown`, it may or may not have arrived. */
-export type WriteEnd =
+export type WriteResult =
   | { readonly kind: 'taken'; readonly countsAsDelivery: boolean }
   | { readonly kind: 'refused'; readonly why: string }
   | { readonly kind: 'unsent' | 'unknown' };
 
 const pauseMsMax = 3_600_000;
-const afterWrite: Backoff = { backoffMs: 10_000, backoffMaxMs: pauseMsMax };
+const writeBackoff: Backoff = { backoffMs: 10_000, backoffMaxMs: pauseMsMax };
 /**
  * Backoff after a write that could not be sent. It starts short, because a device often reports before it subscribes to
  * its commands.
  */
-const afterMiss: Backoff = { backoffMs: 500, backoffMaxMs: pauseMsMax };
+const missBackoff: Backoff = { backoffMs: 500, backoffMaxMs: pauseMsMax };
 /**
  * Time after a write from which a new divergence resets the backoff. If a device diverges sooner, something else is
  * probably changing its values.
  */
-const calmMs = 600_000;
+const stableMs = 600_000;
 /**
  * Number of tries for which a new connection gets a write immediately. After that it gets one only once per
- * `restartsMs`, because the write may be what restarts the device.
+ * `reconnectWriteIntervalMs`, because the write may be what restarts the device.
  */
 const promptTriesMax = 3;
-const restartsMs = 60_000;
+const reconnectWriteIntervalMs = 60_000;
 
 /**
  * Computes the sync state of a device, and the write to send to it. Idempotent: reviewing its own result changes
  * nothing.
  */
-export function reviewSync(stored: Sync | undefined, facts: Facts): Review {
-  const { goal, nowMs } = facts;
+export function reviewSync(stored: Sync | undefined, input: SyncInput): Review {
+  const { goal, nowMs } = input;
   if (goal === undefined) {
     return { sync: stored === undefined || stored.digest === 0 ? stored : beginVersion(stored, 0, nowMs) };
   }
   const present = stored?.digest === goal.digest ? stored : beginVersion(stored, goal.digest, nowMs);
-  const differing = listDiffering(present, goal, facts);
+  const differing = listDiffering(present, goal, input);
   const sync = withState(present, goal, differing.length > 0, nowMs);
-  if (differing.length === 0 || !facts.isOnline) return { sync };
-  return { sync, write: { values: Object.fromEntries(differing), dueMs: findDueMs(sync, facts) } };
+  if (differing.length === 0 || !input.isOnline) return { sync };
+  return { sync, write: { values: Object.fromEntries(differing), dueMs: findDueMs(sync, input) } };
 }
 
 /**
@@ -111,7 +111,7 @@ export function beginWrite(sync: Sync, session: number, nowMs: number, random: P
     misses: session === sync.session ? sync.misses : undefined,
     triedMs: Math.floor(nowMs),
     session,
-    dueMs: Math.floor(nowMs + retryDelayMs(afterWrite, tries, random)),
+    dueMs: Math.floor(nowMs + retryDelayMs(writeBackoff, tries, random)),
   });
 }
 
@@ -122,7 +122,7 @@ export function beginWrite(sync: Sync, session: number, nowMs: number, random: P
 export function endWrite(
   sync: Sync,
   begun: Sync,
-  end: WriteEnd,
+  end: WriteResult,
   { nowMs, random }: { readonly nowMs: number; readonly random: Pick<Random, 'below'> },
 ): Sync {
   if (sync.version !== begun.version || sync.triedMs !== begun.triedMs) return sync;
@@ -133,7 +133,7 @@ export function endWrite(
     return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
   }
   if (end.kind === 'unknown') return change(sync, { misses: undefined });
-  const dueMs = Math.floor(nowMs + retryDelayMs(afterMiss, misses, random));
+  const dueMs = Math.floor(nowMs + retryDelayMs(missBackoff, misses, random));
   return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
 }
 
@@ -150,7 +150,7 @@ function beginVersion(stored: Sync | undefined, digest: number, nowMs: number): 
   return { version: Math.max((stored?.version ?? 0) + 1, Math.floor(nowMs / 1000)), digest };
 }
 
-function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }: Facts): [string, unknown][] {
+function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }: SyncInput): [string, unknown][] {
   // A delivery counts only for its connection, because a device that never reports a value may lose it when it
   // reconnects.
   const isDelivered = deliveredTo !== undefined && deliveredTo === (session ?? deliveredTo);
@@ -164,15 +164,15 @@ function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }:
 function withState(sync: Sync, { fault }: Goal, differs: boolean, nowMs: number): Sync {
   if (!differs) return change(sync, { state: fault === undefined ? 'in-sync' : 'refused', refusal: undefined });
   const state = (fault ?? sync.refusal) === undefined ? 'pending' : 'refused';
-  const wasCalm = sync.state === 'in-sync' && nowMs - (sync.triedMs ?? 0) >= calmMs;
-  return change(sync, wasCalm ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
+  const wasStable = sync.state === 'in-sync' && nowMs - (sync.triedMs ?? 0) >= stableMs;
+  return change(sync, wasStable ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
 }
 
-function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, facts: Facts): number {
+function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, input: SyncInput): number {
   // Ignore a due time that comes from an earlier owner whose clock was far ahead.
-  if (dueMs > facts.nowMs + 2 * pauseMsMax) return 0;
-  if (session === facts.session) return dueMs;
-  return tries < promptTriesMax ? 0 : Math.min(dueMs, triedMs + restartsMs);
+  if (dueMs > input.nowMs + 2 * pauseMsMax) return 0;
+  if (session === input.session) return dueMs;
+  return tries < promptTriesMax ? 0 : Math.min(dueMs, triedMs + reconnectWriteIntervalMs);
 }
 
 function change(sync: Sync, fields: Partial<Sync>): Sync {

@@ -11,12 +11,12 @@ const stepsMax = 10;
  * A stricter `stepsMax`, for cases in which other readings suggest that the jump is real, or the typical increase is
  * only a guess.
  */
-const sureStepsMax = 1000;
+const strictStepsMax = 1000;
 /**
  * Threshold for meters near 0, where falling back after a spike resembles a reset. A jump of more than this many times
  * the increases before and after it is a spike.
  */
-const youngJumpMin = 100;
+const nearZeroJumpMin = 100;
 
 /** The state of one meter. Pass each reading to `undo`, and then to `advance`. */
 export interface Meter {
@@ -49,14 +49,14 @@ export function undo(meter: Meter, reading: number): number {
   }
   // A meter may report 0 or -1 until it has a real reading. The jump from there is not consumption.
   const isFirst = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
-  return isFirst && reading > from && step > sureStepsMax * (reading - from) ? step : 0;
+  return isFirst && reading > from && step > strictStepsMax * (reading - from) ? step : 0;
 }
 
 /** Whether the meter jumps back to its old total, which shows that the presumed reset was a wrong reading. */
 function isBackAt(total: number, { from, step, before }: Meter, reading: number): boolean {
   // No increase is known yet, so compare with the increase since the old total.
-  if (step === undefined) return reading > total && reading - from > sureStepsMax * (reading - total);
-  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : sureStepsMax) * step;
+  if (step === undefined) return reading > total && reading - from > strictStepsMax * (reading - total);
+  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : strictStepsMax) * step;
 }
 
 /**
@@ -65,11 +65,11 @@ function isBackAt(total: number, { from, step, before }: Meter, reading: number)
  */
 function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
   const rise = reading - before;
-  const goesOn = rise > 0 && earlierStep > 0;
-  if (!(goesOn || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
-  if (goesOn && step > youngJumpMin * Math.max(earlierStep, rise)) return true;
-  const least = earlierStep > 0 ? stepsMax * earlierStep : sureStepsMax * rise;
-  return least > 0 && Math.min(step, reading) > least;
+  const keepsRising = rise > 0 && earlierStep > 0;
+  if (!(keepsRising || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
+  if (keepsRising && step > nearZeroJumpMin * Math.max(earlierStep, rise)) return true;
+  const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictStepsMax * rise;
+  return thresholdMin > 0 && Math.min(step, reading) > thresholdMin;
 }
 
 /** Applies a reading, and returns the consumption since the previous one. */

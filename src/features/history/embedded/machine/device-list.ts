@@ -100,9 +100,9 @@ export class DeviceList {
     if (this.#sorted !== undefined) return this.#sorted;
     const changes = this.#nameChanges;
     this.#firstDay = firstDay;
-    const kept: string[] = [];
-    for (const [device, day] of this.#lastDays) if (day >= firstDay) kept.push(device);
-    const names = yield* sortNames(kept);
+    const retained: string[] = [];
+    for (const [device, day] of this.#lastDays) if (day >= firstDay) retained.push(device);
+    const names = yield* sortNames(retained);
     if (changes === this.#nameChanges) this.#sorted = names;
     return names;
   }

@@ -34,6 +34,6 @@ export function findTightest(headrooms: readonly NodeHeadroom[], reserve: Reserv
 
 /** Describes how much space an operator must free. */
 export function describeShortage({ node, spareBytes }: Tightest, bytes: number): string {
-  const lackingMebibytes = Math.ceil((bytes - spareBytes) / mebibyte);
-  return `the work waits for ${lackingMebibytes} MiB more on the disk of node ${node}, because it leaves space for recording`;
+  const missingMebibytes = Math.ceil((bytes - spareBytes) / mebibyte);
+  return `the work waits for ${missingMebibytes} MiB more on the disk of node ${node}, because it leaves space for recording`;
 }

@@ -2,7 +2,7 @@ import { timeToText } from '../../../../base/date-text.js';
 import { dayMs, dayOf, type HistoryGap } from './manifest.js';
 
 const notesMax = 10;
-const texts: Readonly<Record<HistoryGap['reason'], string>> = {
+const reasonMessages: Readonly<Record<HistoryGap['reason'], string>> = {
   'not-recorded': 'reports may be missing, because the history did not record',
   unacknowledged:
     'the history did not record: connects, messages at QoS 0 and plain publishes may be missing, but no acknowledged report, unless the nodes were restored from a backup',
@@ -32,7 +32,7 @@ export function goneDaysToNotes(
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {
   const found = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);
   const notes = found.slice(-notesMax).map(({ fromMs, toMs, reason }) => {
-    return `from ${timeToText(fromMs)} to ${timeToText(toMs)} ${texts[reason]}`;
+    return `from ${timeToText(fromMs)} to ${timeToText(toMs)} ${reasonMessages[reason]}`;
   });
   return found.length > notesMax ? [...notes, `the range has ${found.length - notesMax} more such gaps`] : notes;
 }

@@ -135,7 +135,7 @@ export interface Manifest {
 }
 
 /** How far the inbox has been read. */
-export type InboxPlace = Pick<Manifest, 'inboxNext' | 'recordedMs' | 'lastTimes'>;
+export type InboxPosition = Pick<Manifest, 'inboxNext' | 'recordedMs' | 'lastTimes'>;
 
 /** The change that a flush or a job makes to the manifest. */
 export interface ManifestChange {
@@ -154,7 +154,7 @@ export interface ManifestChange {
   readonly erasure?: { readonly before: Readonly<ByShelf>; readonly rank: number } | 'over';
   readonly goneBeforeDay?: number;
   readonly gaps?: readonly HistoryGap[];
-  readonly flush?: InboxPlace & {
+  readonly flush?: InboxPosition & {
     readonly rank: number;
     readonly atMs: number;
     readonly removedDevices: readonly string[];
@@ -184,11 +184,13 @@ const gapsMax = 64;
 export function applyChange(manifest: Manifest, change: ManifestChange): Manifest {
   const { added = [], moved, replacesNames = false, gaps = [], goneBeforeDay = noDay, flush } = change;
   const removed = new Set(change.removed);
-  const kept = manifest.tables.filter((table) => !removed.has(table) && !(replacesNames && table.space === 'names'));
-  const tables = [...kept.flatMap((table) => moved?.get(table) ?? table), ...added];
+  const remaining = manifest.tables.filter(
+    (table) => !removed.has(table) && !(replacesNames && table.space === 'names'),
+  );
+  const tables = [...remaining.flatMap((table) => moved?.get(table) ?? table), ...added];
   const removals = new Map(manifest.removals);
   for (const device of flush?.removedDevices ?? []) removals.set(device, flush?.rank ?? 0);
-  const purged = tables.reduce((least, table) => Math.min(least, table.purged), Infinity);
+  const purged = tables.reduce((min, table) => Math.min(min, table.purged), Infinity);
   const allGaps = [...manifest.gaps, ...gaps].filter((gap) => change.restoresNames !== true || !isGapOfNames(gap));
   return {
     ...applyErasure(manifest, change),
@@ -284,13 +286,13 @@ export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | '
     return space === 'names' ? gapOfNames(manifest) : gapOfDays(first.day, last.day, 'lost');
   });
   const { inbox, young, days, hours } = ends;
-  const goesOn = isSame('inbox') && manifest.inboxNext <= inbox.next;
+  const continues = isSame('inbox') && manifest.inboxNext <= inbox.next;
   const { erasesBefore } = manifest;
   return {
     ...applyChange(manifest, { removed, gaps }),
     ...(erasesBefore && { erasesBefore: byShelf((shelf) => Math.min(erasesBefore[shelf], ends[shelf].next)) }),
     ids: { inbox: inbox.id, young: young.id, days: days.id, hours: hours.id },
-    inboxNext: goesOn ? manifest.inboxNext : inbox.first,
+    inboxNext: continues ? manifest.inboxNext : inbox.first,
   };
 }
 
@@ -315,9 +317,9 @@ export function tablesToRuns(tables: readonly Table[]): readonly (readonly Table
   for (const table of sorted) {
     const run = runs.at(-1);
     const before = run?.at(-1);
-    const goesOn =
+    const continues =
       before !== undefined && compareRuns(before, table) === 0 && compareKeys(before.last, table.first) <= 0;
-    if (goesOn) run?.push(table);
+    if (continues) run?.push(table);
     else runs.push([table]);
   }
   return runs;

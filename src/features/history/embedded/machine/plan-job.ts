@@ -15,7 +15,7 @@
 import { dayOf, type Manifest, noDay, type Shelf, shelves, type Table, tablesToRuns } from './manifest.js';
 
 /** How long a history retains raw readings and hourly summaries. Both may be `Infinity`. */
-export interface Keeping {
+export interface HistoryRetention {
   readonly keepMs: number;
   readonly keepSummariesMs: number;
 }
@@ -35,7 +35,7 @@ export interface Job {
 }
 
 /** The input of `planJob`. */
-export interface PlanState extends Keeping {
+export interface PlanState extends HistoryRetention {
   readonly manifest: Manifest;
   readonly running: readonly Job[];
   /** The time by which data expires, from `cautiousMs`. */
@@ -67,11 +67,11 @@ const runningMax = 3;
 /** How long after its end a day is still open, since its reports keep arriving for a while. */
 const graceMs = 600_000;
 /**
- * When past days are settled: once their young tables have `worthBytes` and no new one came for `quietMs`, as when an
+ * When past days are settled: once their young tables have `settleBytesMin` and no new one came for `quietMs`, as when an
  * import pauses. A few late reports instead wait for others, up to `waitMaxMs`.
  */
 const quietMs = 60_000;
-const worthBytes = 256 * 1024;
+const settleBytesMin = 256 * 1024;
 const waitMaxMs = 12 * 3_600_000;
 /**
  * Number of listed removals above which tables are moved to apply them, because every commit contains the whole list.
@@ -87,7 +87,7 @@ const movedBytesMax = 4 * 1024 * 1024;
 const movedTablesMax = 64;
 
 /** Returns the first day that must be retained. */
-export function firstKeptDay(nowMs: number, keepMs: number): number {
+export function firstRetainedDay(nowMs: number, keepMs: number): number {
   return Math.max(noDay, dayOf(nowMs - keepMs));
 }
 
@@ -110,8 +110,8 @@ export function planJob(state: PlanState): Job | undefined {
   if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
   const due = groups.find((group) => isDue(group, state) && isIdle(group));
   if (due !== undefined) return { kind: 'settle', tables: due };
-  const usual = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
-  return usual ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
+  const routine = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
+  return routine ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
 /** Finds a job that frees space while others are waiting for it. A waiting job must not block those. */
@@ -134,7 +134,7 @@ function findFreeing(
 
 /** Whether all days of the tables are outside the retention. Settling them writes at most summaries. */
 export function isOutdated(tables: readonly Table[], { nowMs, keepMs }: Pick<PlanState, 'nowMs' | 'keepMs'>): boolean {
-  return tables.every(({ last }) => last.day < firstKeptDay(nowMs, keepMs));
+  return tables.every(({ last }) => last.day < firstRetainedDay(nowMs, keepMs));
 }
 
 /** Estimates the disk space that a job needs. `fileBytes` is the size of one file of a stream. */
@@ -145,13 +145,13 @@ export function findNeededBytes({ kind, tables }: Job, manifest: Manifest, fileB
   if (kind === 'settle' && tables[0]?.space === 'readings') return 1.5 * sumBytes(tables);
   if (kind !== 'begin-erasure') return sumBytes(tables);
   // The inbox and each shelf get a filler. A moved table frees its space only when its last file is deleted.
-  const movedBytes = manifest.tables.reduce((most, { bytes }) => Math.max(most, bytes), movedBytesMax);
+  const movedBytes = manifest.tables.reduce((max, { bytes }) => Math.max(max, bytes), movedBytesMax);
   return (shelves.length + 2) * fileBytes + movedBytes;
 }
 
 function groupBySpace(tables: readonly Table[]): readonly (readonly Table[])[] {
   const spaces = new Set(tables.map(({ space }) => space));
-  return Array.from(spaces, (wanted) => tables.filter(({ space }) => space === wanted));
+  return Array.from(spaces, (target) => tables.filter(({ space }) => space === target));
 }
 
 /** Groups tables so that different groups have no day in common. */
@@ -167,7 +167,7 @@ function groupByDays(tables: readonly Table[]): readonly (readonly Table[])[] {
 }
 
 function hasExpiringReadings([table]: readonly Table[], { nowMs, keepMs }: PlanState): boolean {
-  return table?.space === 'readings' && table.first.day < firstKeptDay(nowMs, keepMs);
+  return table?.space === 'readings' && table.first.day < firstRetainedDay(nowMs, keepMs);
 }
 
 function isDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanState): boolean {
@@ -176,7 +176,7 @@ function isDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanStat
   // After a clock jump, a table may seem to be from the future.
   const ages = group.map(({ sinceMs }) => Math.abs(nowMs - sinceMs));
   if (isUrgent || ages.some((ageMs) => ageMs >= waitMaxMs)) return true;
-  return sumBytes(group) >= worthBytes && ages.every((ageMs) => ageMs >= quietMs);
+  return sumBytes(group) >= settleBytesMin && ages.every((ageMs) => ageMs >= quietMs);
 }
 
 function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Table>): Job | undefined {
@@ -194,7 +194,7 @@ function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Tabl
 function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
   const taken: Table[] = [];
   let [level, count] = [0, 0];
-  const barrier = group.reduce((most, table) => (isBarrier(table) ? Math.max(most, table.rank) : most), -1);
+  const barrier = group.reduce((max, table) => (isBarrier(table) ? Math.max(max, table.rank) : max), -1);
   for (const run of tablesToRuns(group.filter(({ rank }) => rank > barrier)).toReversed()) {
     const own = run[0]?.level ?? 0;
     if (own > level && count >= fanIn) break;
@@ -226,8 +226,8 @@ function findSettledMerge({ tables }: Manifest): Job | undefined {
  */
 function findRewrittenMerge({ tables }: Manifest): Job | undefined {
   for (const ofSpace of groupBySpace(tables.filter((table) => table.rank === rewrittenRank))) {
-    for (const wanted of new Set(ofSpace.map(({ level }) => level))) {
-      const ofLevel = ofSpace.filter(({ level }) => level === wanted);
+    for (const target of new Set(ofSpace.map(({ level }) => level))) {
+      const ofLevel = ofSpace.filter(({ level }) => level === target);
       if (tablesToRuns(ofLevel).length >= fanIn) return { kind: 'merge', tables: ofLevel };
     }
   }
@@ -240,7 +240,7 @@ function isWide({ first, last }: Table): boolean {
 
 function findExpired({ manifest, nowMs, keepMs, keepSummariesMs }: PlanState): Job | undefined {
   const tables = manifest.tables.filter(({ shelf, last }) => {
-    return shelf !== 'young' && last.day < firstKeptDay(nowMs, shelf === 'hours' ? keepSummariesMs : keepMs);
+    return shelf !== 'young' && last.day < firstRetainedDay(nowMs, shelf === 'hours' ? keepSummariesMs : keepMs);
   });
   return tables.length === 0 ? undefined : { kind: 'expire', tables };
 }
@@ -250,15 +250,15 @@ function findExpired({ manifest, nowMs, keepMs, keepSummariesMs }: PlanState): J
  * are dead, so moves cost less than the writes that caused them.
  */
 function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>): Job | undefined {
-  const candidates = shelves.flatMap((wanted) => {
-    const tables = manifest.tables.filter(({ shelf }) => shelf === wanted);
-    const oldest = findLeast(tables, ({ start }) => start);
-    const spanBytes = endOffset(manifest, wanted) - (oldest?.offset ?? 0);
-    return oldest !== undefined && spanBytes > (wanted === 'young' ? 4 : 2) * sumBytes(tables) + slackBytes
+  const candidates = shelves.flatMap((target) => {
+    const tables = manifest.tables.filter(({ shelf }) => shelf === target);
+    const oldest = findMinBy(tables, ({ start }) => start);
+    const spanBytes = endOffset(manifest, target) - (oldest?.offset ?? 0);
+    return oldest !== undefined && spanBytes > (target === 'young' ? 4 : 2) * sumBytes(tables) + slackBytes
       ? [oldest]
       : [];
   });
-  const stale = manifest.removals.length > removalsMax ? findLeast(manifest.tables, ({ purged }) => purged) : undefined;
+  const stale = manifest.removals.length > removalsMax ? findMinBy(manifest.tables, ({ purged }) => purged) : undefined;
   const table = [...candidates, stale].find((one) => one !== undefined && !busy.has(one));
   return table && { kind: 'move', tables: [table] };
 }
@@ -287,11 +287,8 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
 }
 
 /** Returns the total bytes appended to a shelf, as far as its tables show. */
-export function endOffset({ tables }: Manifest, wanted: Shelf): number {
-  return tables.reduce(
-    (most, { shelf, offset, bytes }) => (shelf === wanted ? Math.max(most, offset + bytes) : most),
-    0,
-  );
+export function endOffset({ tables }: Manifest, target: Shelf): number {
+  return tables.reduce((max, { shelf, offset, bytes }) => (shelf === target ? Math.max(max, offset + bytes) : max), 0);
 }
 
 /** Returns the total size of the tables' pages. */
@@ -299,10 +296,10 @@ export function sumBytes(tables: readonly Table[]): number {
   return tables.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-function findLeast(tables: readonly Table[], valueOf: (table: Table) => number): Table | undefined {
-  let least: Table | undefined;
-  for (const table of tables) if (least === undefined || valueOf(table) < valueOf(least)) least = table;
-  return least;
+function findMinBy(tables: readonly Table[], valueOf: (table: Table) => number): Table | undefined {
+  let min: Table | undefined;
+  for (const table of tables) if (min === undefined || valueOf(table) < valueOf(min)) min = table;
+  return min;
 }
 
 /**

@@ -133,14 +133,14 @@ interface Group {
 }
 
 /** Backoff between failed attempts. */
-export const sendPauses: Backoff = { backoffMs: 5000, backoffMaxMs: 120_000 };
+export const sendBackoff: Backoff = { backoffMs: 5000, backoffMaxMs: 120_000 };
 /** Maximum number of batches of one queue in flight. Further groups wait. */
 const sendingMax = 16;
 /**
  * How long a finished message about a cleared alarm is retained, because the next owner of its key may repeat the
  * raise.
  */
-const endedMs = 600_000;
+const endedRetentionMs = 600_000;
 /** Suffix of the `line` of a message that is retried for deferred addresses. */
 const deferredMark = ' deferred';
 const noLosses: Losses = { expired: 0, outdated: 0 };
@@ -182,7 +182,7 @@ export function narrowTo(message: QueuedMessage, to: readonly string[]): QueuedM
  * 1. Waiting in its group, until the group is due.
  * 2. In flight. After a failure it waits again, with backoff.
  * 3. Finished (`outcome` is set). A message about an alarm is retained for deduplication and delivery status: while the
- *    alarm is active, or else for `endedMs`. Other messages are deleted.
+ *    alarm is active, or else for `endedRetentionMs`. Other messages are deleted.
  *
  * Invariants:
  * - There is at most one message per `place` and `line`. A newer one replaces the older, so a flapping alarm does not
@@ -214,7 +214,7 @@ export class MessageQueue {
 
   /** Restores a message from a stored record. */
   adopt(message: QueuedMessage, nowMs: number): void {
-    this.#put(message, nowMs, sendPauses.backoffMs);
+    this.#put(message, nowMs, sendBackoff.backoffMs);
   }
 
   /** Adds a message. A duplicate or an older message is ignored. */
@@ -223,7 +223,7 @@ export class MessageQueue {
     const known = this.find(message.place, message.line);
     if (known !== undefined && !isNew(message, known)) return;
     // An older message in flight may be delivered after this one, which must then be sent again.
-    const isOvertaking = known !== undefined && this.#isOnItsWay(known);
+    const isOvertaking = known !== undefined && this.#isInFlight(known);
     const sentMs = message.sentMs ?? (known?.alarm?.id === message.alarm?.id ? known?.sentMs : undefined);
     const outcome = isOvertaking ? undefined : message.outcome;
     this.#replace(known, { ...withEarlier(message, known), sentMs, outcome }, nowMs, waitMs);
@@ -246,12 +246,12 @@ export class MessageQueue {
       if (known.isOutdated === true) continue;
       if (known.line === '' || known.atMs >= alarm.atMs || known.alarm?.active === alarm.active) continue;
       const group = known.outcome === undefined ? this.#groups.get(known.group) : undefined;
-      const isKept = keepsDue && this.#awaitsTurn(known, group);
+      const keepAsOutdated = keepsDue && this.#awaitsFirstAttempt(known, group);
       if (group !== undefined && group.failures > 0) missedCount += 1;
       this.delete(known);
-      if (!isKept) continue;
-      const kept = toOutdated(known);
-      this.#replace(this.find(kept.place, kept.line), kept, nowMs, 0);
+      if (!keepAsOutdated) continue;
+      const outdated = toOutdated(known);
+      this.#replace(this.find(outdated.place, outdated.line), outdated, nowMs, 0);
     }
     return missedCount;
   }
@@ -300,13 +300,13 @@ export class MessageQueue {
       }
       [group.failures, group.error, group.dueMs] = [0, undefined, nowMs + (isSent ? result.pauseMs : 0)];
       this.#defer(current, result, nowMs, wallMs);
-      this.#discountTold(messages, nowMs);
+      this.#discountReported(messages, nowMs);
     } else {
       if (result.kind === 'too-large') group.capacity = messages.reduce((sum, { share }) => sum + share, 0) / 2;
       else moveToEnd(group, messages);
-      group.dueMs = nowMs + Math.max(retryDelayMs(sendPauses, group.failures), result.retryAfterMs ?? 0);
+      group.dueMs = nowMs + Math.max(retryDelayMs(sendBackoff, group.failures), result.retryAfterMs ?? 0);
       [group.failures, group.error] = [group.failures + 1, result.error];
-      return this.#giveUp(group, nowMs, wallMs);
+      return this.#dropExpired(group, nowMs, wallMs);
     }
     return noLosses;
   }
@@ -338,7 +338,7 @@ export class MessageQueue {
    * Drops expired and outdated messages after a failure. After the backoff, an outdated message could arrive after the
    * one that contradicts it.
    */
-  #giveUp({ waiting, failures, error }: Group, nowMs: number, wallMs: number): Losses {
+  #dropExpired({ waiting, failures, error }: Group, nowMs: number, wallMs: number): Losses {
     const losses = { ...noLosses };
     for (const message of waiting.values()) {
       const isOutdated = message.isOutdated === true;
@@ -353,12 +353,12 @@ export class MessageQueue {
    * Corrects `earlierCount` of the messages that were added while this batch was in flight: it includes alarms that the
    * batch has now reported.
    */
-  #discountTold(messages: readonly QueuedMessage[], nowMs: number): void {
+  #discountReported(messages: readonly QueuedMessage[], nowMs: number): void {
     for (const { place, line, alarm, earlierCount = 0 } of messages) {
       const next = this.find(place, line);
       if (line !== '' || next?.earlierCount === undefined || next.outcome !== undefined) continue;
-      const toldCount = earlierCount + (alarm?.active === false && alarm.id !== next.alarm?.id ? 1 : 0);
-      this.#replace(next, { ...next, earlierCount: next.earlierCount - toldCount }, nowMs, 0);
+      const reportedCount = earlierCount + (alarm?.active === false && alarm.id !== next.alarm?.id ? 1 : 0);
+      this.#replace(next, { ...next, earlierCount: next.earlierCount - reportedCount }, nowMs, 0);
     }
   }
 
@@ -373,21 +373,21 @@ export class MessageQueue {
       const message = { ...narrowTo(sent, result.deferred), line, untilMs: sent.untilMs ?? wallMs + dayMs };
       const known = this.find(message.place, line);
       if (known !== undefined) this.delete(known);
-      this.add({ message, waitMs: sendPauses.backoffMs, error: result.error }, nowMs);
+      this.add({ message, waitMs: sendBackoff.backoffMs, error: result.error }, nowMs);
     }
   }
 
   /** Deletes the retry for deferred addresses once a newer message has been sent. */
   #dropDeferred({ place, line, outcome }: QueuedMessage): void {
-    const copy = outcome?.state === 'sent' ? this.find(place, line + deferredMark) : undefined;
-    if (copy !== undefined) this.delete(copy);
+    const retry = outcome?.state === 'sent' ? this.find(place, line + deferredMark) : undefined;
+    if (retry !== undefined) this.delete(retry);
   }
 
-  #awaitsTurn(message: QueuedMessage, group: Group | undefined): boolean {
-    return group?.failures === 0 && message.to === undefined && !this.#isOnItsWay(message);
+  #awaitsFirstAttempt(message: QueuedMessage, group: Group | undefined): boolean {
+    return group?.failures === 0 && message.to === undefined && !this.#isInFlight(message);
   }
 
-  #isOnItsWay(message: QueuedMessage): boolean {
+  #isInFlight(message: QueuedMessage): boolean {
     return this.#groups.get(message.group)?.sending?.has(keyOf(message)) === true;
   }
 
@@ -418,7 +418,7 @@ export class MessageQueue {
     const { place, line, outcome } = message;
     this.#places.set(place, (this.#places.get(place) ?? new Map<string, QueuedMessage>()).set(line, message));
     if (outcome !== undefined) {
-      if (message.alarm?.active !== true) this.#ended.set(message, nowMs + endedMs);
+      if (message.alarm?.active !== true) this.#ended.set(message, nowMs + endedRetentionMs);
       return;
     }
     const group = this.#groups.get(message.group) ?? createGroup();

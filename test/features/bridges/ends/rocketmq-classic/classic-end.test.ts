@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { deflateSync } from 'node:zlib';
-import { classicEnd } from '../../../../../src/features/bridges/ends/rocketmq/classic/classic-end.js';
+import { classicConnector } from '../../../../../src/features/bridges/ends/rocketmq/classic/classic-end.js';
 import type { BridgeInfo } from '../../../../../src/features/bridges/api.js';
 import { BridgeLab } from '../../bridge-lab.js';
 import { type SimBroker, type SimMessage, SimRocketmq } from './sim-rocketmq.js';
@@ -27,7 +27,7 @@ class Lab {
       data: 'data',
       logger: { error: keep, warn: keep, info() {}, debug() {} },
     });
-    this.base.node.bridges.defineEnd('classic', classicEnd);
+    this.base.node.bridges.defineEnd('classic', classicConnector);
     this.base.node.bus.subscribe('/in', async ({ value }) => {
       await this.gate;
       this.got.push(value);

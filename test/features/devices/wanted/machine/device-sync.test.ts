@@ -3,14 +3,14 @@ import { must } from '../../../../../src/base/assert.js';
 import {
   beginWrite,
   endWrite,
-  type Facts,
+  type SyncInput,
   reviewSync,
   type Sync,
 } from '../../../../../src/features/devices/wanted/machine/device-sync.js';
 
 const random = { below: () => 0 };
 const nowMs = 1_000_000_000;
-const facts: Facts = {
+const facts: SyncInput = {
   goal: { values: { on: true }, digest: 7 },
   reported: new Map(),
   session: 1,

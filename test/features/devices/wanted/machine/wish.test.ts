@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { changeWish, isReached, noWish } from '../../../../../src/features/devices/wanted/machine/wish.js';
+import { applyDesiredChange, isReached, emptySpec } from '../../../../../src/features/devices/wanted/machine/wish.js';
 
 describe('a desired state', () => {
   it('changes only the given values and their options, and gets a later timestamp even if the clock is behind', () => {
-    const first = changeWish(noWish, { values: { a: 1, b: 2 }, tolerance: 0.5 }, 100);
-    const second = changeWish(first, { values: { a: 1, c: 3 } }, 50);
+    const first = applyDesiredChange(emptySpec, { values: { a: 1, b: 2 }, tolerance: 0.5 }, 100);
+    const second = applyDesiredChange(first, { values: { a: 1, c: 3 } }, 50);
     assert.deepEqual(second, { values: { a: 1, b: 2, c: 3 }, options: { b: { tolerance: 0.5 } }, changedMs: 101 });
-    assert.equal(changeWish(second, { values: { c: 3, d: null }, confirm: 'report' }, 200), second);
-    assert.deepEqual(changeWish(second, {}, 200), { values: {}, changedMs: 200 });
+    assert.equal(applyDesiredChange(second, { values: { c: 3, d: null }, confirm: 'report' }, 200), second);
+    assert.deepEqual(applyDesiredChange(second, {}, 200), { values: {}, changedMs: 200 });
   });
 
   it('is reached by an equal value, by one within its tolerance, and by an object with extra fields', () => {

@@ -6,9 +6,9 @@ import type {
   BridgeServer,
   BridgeSettings,
 } from '../../../api/bridge.js';
-import type { OfEvent } from '../../../file/field-kinds.js';
+import type { EventFunction } from '../../../file/field-kinds.js';
 import { take } from '../../../file/fields.js';
-import { requireText } from '../../clients.js';
+import { requireString } from '../../clients.js';
 import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.js';
 import { ClassicWriter } from './classic-writer.js';
 import { ConnectionPool } from './connection-pool.js';
@@ -18,7 +18,7 @@ import type { GroupSettings, Subscription } from './subscriptions.js';
 import { greet, type TargetParts, WriteTargets, type WriteTopic } from './write-targets.js';
 
 interface Forward extends WriteTopic {
-  readonly tag: OfEvent<string> | undefined;
+  readonly tag: EventFunction<string> | undefined;
 }
 
 interface Settings extends GroupSettings {
@@ -30,7 +30,7 @@ interface Settings extends GroupSettings {
  * The connector for the remoting protocol of RocketMQ 4 and 5, which talks to name servers and brokers directly. It
  * sends, and reads as a consumer group.
  */
-export const classicEnd: BridgeEnd = {
+export const classicConnector: BridgeEnd = {
   configure(plan) {
     const settings = readSettings(plan);
     // Names of the brokers seen so far, by server and topic. They outlive a link.
@@ -107,9 +107,9 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
   if (group === '' || !isName(inNamespace(group), 120)) {
     throw settings.fault('group', 'give 1 to 120 letters, digits, "_" and "-"');
   }
-  const readTopic = (item: BridgeSettings, todo: string, before = '', behind = ''): Omit<Subscription, 'tags'> => {
-    const text = before + requireText(item, 'remoteTopic', todo) + behind;
-    if (!isName(inNamespace(text), 127)) throw item.fault('remoteTopic', todo);
+  const readTopic = (item: BridgeSettings, hint: string, before = '', behind = ''): Omit<Subscription, 'tags'> => {
+    const text = before + requireString(item, 'remoteTopic', hint) + behind;
+    if (!isName(inNamespace(text), 127)) throw item.fault('remoteTopic', hint);
     return { name: text, topic: inNamespace(text) };
   };
   const placements = new Map<string, string>();
@@ -118,8 +118,8 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
     group: inNamespace(group),
     start,
     forwards: forwards.map((item) => {
-      const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
-      const { topic } = readTopic(item, todo, item.text('prefix'), item.text('suffix'));
+      const hint = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
+      const { topic } = readTopic(item, hint, item.text('prefix'), item.text('suffix'));
       const { tag, ordered, brokers } = take(item, rocketmqClassicForwardFields);
       if (brokers?.length === 0) throw item.fault('brokers', 'give the name of at least one broker');
       const placement = JSON.stringify([ordered, brokers?.toSorted()]);

@@ -4,12 +4,20 @@ import { bytesToText } from '../../../../../base/text.js';
 import { retryDelayMs } from '../../../../../base/time/backoff.js';
 import { sleep, waitFor } from '../../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.js';
-import type { OfEvent } from '../../../file/field-kinds.js';
+import type { EventFunction } from '../../../file/field-kinds.js';
 import { headersOf, routeOf } from '../../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../../outcome.js';
 import { toMessageId } from '../message-id.js';
 import type { Host } from './connection-pool.js';
-import { answers, answerToError, answerToText, type Frame, isForbidden, type Request, requests } from './frames.js';
+import {
+  responseCodes,
+  responseToError,
+  responseToMessage,
+  type Frame,
+  isForbidden,
+  type Request,
+  requestCodes,
+} from './frames.js';
 import { batchToBytes, bodyBytesMax, isSystemProperty, type Outgoing, propertiesToBytes, sizeOf } from './messages.js';
 import { noTopicError } from './name-servers.js';
 import { chooseQueue } from './routes.js';
@@ -18,10 +26,10 @@ import type { Target, TargetParts, WriteTargets } from './write-targets.js';
 /** An item of `forwards` on one link. */
 export interface WriteRoute {
   readonly targets: WriteTargets;
-  readonly tag: OfEvent<string> | undefined;
+  readonly tag: EventFunction<string> | undefined;
 }
 
-interface Place {
+interface Destination {
   readonly targets: WriteTargets;
   readonly target: Target;
   readonly master: Host;
@@ -30,14 +38,26 @@ interface Place {
 
 /** Size limit of a request, well below the 4 MiB that a broker accepts by default. */
 const requestBytesMax = 1024 * 1024;
-const checkMs = 30_000;
-const checkAfterFaultMs = 1000;
+const checkIntervalMs = 30_000;
+const checkAfterErrorMs = 1000;
 const whenBusy = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
 /**
  * Response codes that are about a broker or topic, and not about a message. With 10 to 12 the message is stored, but
  * less durably than promised.
  */
-const brokerCodes = new Set([answers.busy, answers.notSupported, 10, 11, 12, 14, 15, answers.noTopic, 29, 215, 501]);
+const brokerCodes = new Set([
+  responseCodes.busy,
+  responseCodes.notSupported,
+  10,
+  11,
+  12,
+  14,
+  15,
+  responseCodes.noTopic,
+  29,
+  215,
+  501,
+]);
 
 /**
  * The RocketMQ producer of one link. `send` groups a batch by topic, broker and queue. Each queue has one request at a
@@ -88,8 +108,9 @@ export class ClassicWriter {
   async #watch(): Promise<void> {
     const { clock } = this.#parts.context;
     let checkedMs = clock.now();
-    while (!(await waitFor(clock, checkAfterFaultMs, (end) => this.#closed.listen(end)))) {
-      if (clock.now() - checkedMs < checkMs && this.#topics.every(({ errors }) => errors.length === 0)) continue;
+    while (!(await waitFor(clock, checkAfterErrorMs, (end) => this.#closed.listen(end)))) {
+      if (clock.now() - checkedMs < checkIntervalMs && this.#topics.every(({ errors }) => errors.length === 0))
+        continue;
       await this.#check();
       checkedMs = clock.now();
     }
@@ -101,8 +122,8 @@ export class ClassicWriter {
   }
 
   #requireUsable(): void {
-    const fault = this.#topics.some(({ isUsable }) => isUsable) ? undefined : this.#topics[0]?.errors[0];
-    if (fault !== undefined) throw fault;
+    const error = this.#topics.some(({ isUsable }) => isUsable) ? undefined : this.#topics[0]?.errors[0];
+    if (error !== undefined) throw error;
   }
 
   #encode(message: BridgeMessage): Outgoing {
@@ -141,24 +162,28 @@ export class ClassicWriter {
     await Promise.all(sending);
   }
 
-  async #sendToQueue(place: Place, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
-    for (const some of cutRequests(items)) {
-      const { state } = place.target;
+  async #sendToQueue(destination: Destination, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
+    for (const some of splitIntoRequests(items)) {
+      const { state } = destination.target;
       // After a request has hung, `outcome.send` would find the batch late and use up an attempt, so fail with `wait`
       // here.
-      if (state instanceof ClusterError) outcome.fail(some, toWait(place, state.message));
-      else await outcome.send(some, (tried) => this.#attempt(place, tried));
+      if (state instanceof ClusterError) outcome.fail(some, toWait(destination, state.message));
+      else await outcome.send(some, (tried) => this.#attempt(destination, tried));
     }
   }
 
-  async #attempt(place: Place, items: readonly Item<Outgoing>[]): Promise<Refusal | undefined> {
-    const { target } = place;
-    if (target.state instanceof ClusterError) return toWait(place, target.state.message);
+  async #attempt(destination: Destination, items: readonly Item<Outgoing>[]): Promise<Refusal | undefined> {
+    const { target } = destination;
+    if (target.state instanceof ClusterError) return toWait(destination, target.state.message);
     try {
-      return judge(place, items.length, await this.#call(place.master, this.#toRequest(place, items)));
+      return classifyResponse(
+        destination,
+        items.length,
+        await this.#call(destination.master, this.#toRequest(destination, items)),
+      );
     } catch (error) {
       target.state = ClusterError.from(error, 'unavailable');
-      return toWait(place, target.state.message);
+      return toWait(destination, target.state.message);
     }
   }
 
@@ -169,13 +194,13 @@ export class ClassicWriter {
   async #call(master: Host, request: Request): Promise<Frame> {
     const { pool, context } = this.#parts;
     for (let attempt = 1; ; attempt += 1) {
-      const answer = await pool.call(master, request, context.sendTimeoutMs);
-      if (answer.code !== answers.busy || attempt === whenBusy.attempts) return answer;
+      const response = await pool.call(master, request, context.sendTimeoutMs);
+      if (response.code !== responseCodes.busy || attempt === whenBusy.attempts) return response;
       await sleep(context.clock, retryDelayMs(whenBusy, attempt - 1));
     }
   }
 
-  #toRequest({ targets, queueId }: Place, items: readonly Item<Outgoing>[]): Request {
+  #toRequest({ targets, queueId }: Destination, items: readonly Item<Outgoing>[]): Request {
     const { topic } = targets.settings;
     const [first] = items;
     // The fields are: group, topic, template for a missing topic, its queue count, queue, system flag, time, and flag.
@@ -193,22 +218,22 @@ export class ClassicWriter {
     // A broker validates a single message more thoroughly than a batch, and reports a more precise error.
     if (first !== undefined && items.length === 1) {
       const { body, properties } = first.data;
-      return { code: requests.send, fields: { ...fields, i: bytesToText(properties), m: false }, body };
+      return { code: requestCodes.send, fields: { ...fields, i: bytesToText(properties), m: false }, body };
     }
     const body = batchToBytes(items.map(({ data }) => data));
-    return { code: requests.sendBatch, fields: { ...fields, i: '', m: true }, body };
+    return { code: requestCodes.sendBatch, fields: { ...fields, i: '', m: true }, body };
   }
 }
 
 /** Classifies the response to a send. Throws if the broker is to blame. */
-function judge({ targets, target }: Place, count: number, answer: Frame): Refusal | undefined {
-  const { code, remark } = answer;
-  if (code === answers.ok) {
+function classifyResponse({ targets, target }: Destination, count: number, response: Frame): Refusal | undefined {
+  const { code, remark } = response;
+  if (code === responseCodes.ok) {
     target.hasStored = true;
     return undefined;
   }
-  if (brokerCodes.has(code) || isForbidden(answer)) throw answerToError(answer);
-  const reason = answerToText(answer);
+  if (brokerCodes.has(code) || isForbidden(response)) throw responseToError(response);
+  const reason = responseToMessage(response);
   // For a batch above its size limit, a broker returns its internal error code.
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
   if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
@@ -222,11 +247,11 @@ function judge({ targets, target }: Place, count: number, answer: Frame): Refusa
  * Creates a `wait` refusal. The reason names the topic and broker, because keys with the same reason wait together and
  * two brokers may report the same error.
  */
-function toWait({ targets, target }: Pick<Place, 'targets' | 'target'>, words: string): Refusal {
-  return { kind: 'wait', reason: `${targets.settings.topic} at ${target.name}: ${withoutCode(words)}` };
+function toWait({ targets, target }: Pick<Destination, 'targets' | 'target'>, message: string): Refusal {
+  return { kind: 'wait', reason: `${targets.settings.topic} at ${target.name}: ${withoutCode(message)}` };
 }
 
-function cutRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
+function splitIntoRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
   const all: Item<Outgoing>[][] = [];
   let bytes = Infinity;
   for (const item of items) {

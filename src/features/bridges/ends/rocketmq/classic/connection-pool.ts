@@ -2,8 +2,8 @@ import { ClusterError, errorText, withoutCode } from '../../../../../base/errors
 import { within } from '../../../../../base/time/waiting.js';
 import type { Connection } from '../../../../../io/transport/connections.js';
 import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
-import { hostToText } from '../../clients.js';
-import { answers, flags, type Frame, FrameSplitter, type Request, requestToBytes } from './frames.js';
+import { hostToString } from '../../clients.js';
+import { responseCodes, flags, type Frame, FrameSplitter, type Request, requestToBytes } from './frames.js';
 
 /** A name server or a broker. */
 export interface Host {
@@ -13,7 +13,7 @@ export interface Host {
 
 interface Link {
   readonly name: string;
-  readonly waiting: Map<number, { resolve(answer: Frame): void; reject(error: unknown): void }>;
+  readonly waiting: Map<number, { resolve(response: Frame): void; reject(error: unknown): void }>;
   /** Requests that were made before the connection was open. */
   readonly unsent: Uint8Array[];
   connection?: Connection;
@@ -43,17 +43,17 @@ export class ConnectionPool {
   /** Sends a request, and resolves with the response regardless of its code. */
   async call(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
     if (this.#isClosed) throw closedError();
-    const link = this.#links.get(hostToText(to)) ?? this.#open(to);
+    const link = this.#links.get(hostToString(to)) ?? this.#open(to);
     this.#lastId = (this.#lastId + 1) % 2 ** 31;
     const id = this.#lastId;
     const bytes = requestToBytes(request, id, 0, this.#server);
-    const answer = new Promise<Frame>((resolve, reject) => void link.waiting.set(id, { resolve, reject }));
+    const response = new Promise<Frame>((resolve, reject) => void link.waiting.set(id, { resolve, reject }));
     if (link.connection === undefined) link.unsent.push(bytes);
     else link.connection.write(bytes);
     try {
-      return await within(this.#context.clock, timeoutMs, answer, `no answer of RocketMQ at ${link.name}`);
+      return await within(this.#context.clock, timeoutMs, response, `no answer of RocketMQ at ${link.name}`);
     } catch (error) {
-      this.#end(link, error);
+      this.#closeLink(link, error);
       throw error;
     }
   }
@@ -63,26 +63,26 @@ export class ConnectionPool {
    * leaves time for the others.
    */
   query(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
-    const isKnown = this.#links.get(hostToText(to))?.hasAnswered === true;
+    const isKnown = this.#links.get(hostToString(to))?.hasAnswered === true;
     return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const link of this.#links.values()) this.#end(link, closedError());
+    for (const link of this.#links.values()) this.#closeLink(link, closedError());
   }
 
   #open(to: Host): Link {
-    const link: Link = { name: hostToText(to), waiting: new Map(), unsent: [] };
+    const link: Link = { name: hostToString(to), waiting: new Map(), unsent: [] };
     this.#links.set(link.name, link);
     this.#context.dial({ ...this.#server, hosts: [to] }, to.port).then(
-      (connection) => this.#begin(link, connection),
-      (error: unknown) => this.#end(link, error),
+      (connection) => this.#onConnected(link, connection),
+      (error: unknown) => this.#closeLink(link, error),
     );
     return link;
   }
 
-  #begin(link: Link, connection: Connection): void {
+  #onConnected(link: Link, connection: Connection): void {
     if (this.#links.get(link.name) !== link) {
       connection.destroy();
       return;
@@ -93,20 +93,26 @@ export class ConnectionPool {
     connection.listen({
       onBytes: (bytes) => {
         try {
-          for (const frame of splitter.add(bytes)) this.#take(link, connection, frame);
+          for (const frame of splitter.add(bytes)) this.#onFrame(link, connection, frame);
         } catch (cause) {
-          this.#end(link, new ClusterError('protocol', `${link.name}: ${withoutCode(errorText(cause))}`, { cause }));
+          this.#closeLink(
+            link,
+            new ClusterError('protocol', `${link.name}: ${withoutCode(errorText(cause))}`, { cause }),
+          );
         }
       },
       onDrain: () => undefined,
       onClosed: () => {
         const hint = link.hasAnswered === true ? '' : ' without an answer: check the port and tls';
-        this.#end(link, new ClusterError('link-lost', `RocketMQ at ${link.name} has closed the connection${hint}`));
+        this.#closeLink(
+          link,
+          new ClusterError('link-lost', `RocketMQ at ${link.name} has closed the connection${hint}`),
+        );
       },
     });
   }
 
-  #take(link: Link, connection: Connection, frame: Frame): void {
+  #onFrame(link: Link, connection: Connection, frame: Frame): void {
     if ((frame.flag & flags.answer) !== 0) {
       link.hasAnswered = true;
       link.waiting.get(frame.id)?.resolve(frame);
@@ -115,11 +121,11 @@ export class ConnectionPool {
     // Respond with "not supported", because an admin tool is waiting. Skip this if the socket is backed up, so that a
     // server that does not read cannot fill the memory.
     else if (connection.bufferedBytes === 0) {
-      connection.write(requestToBytes({ code: answers.notSupported }, frame.id, flags.answer));
+      connection.write(requestToBytes({ code: responseCodes.notSupported }, frame.id, flags.answer));
     }
   }
 
-  #end(link: Link, error: unknown): void {
+  #closeLink(link: Link, error: unknown): void {
     if (this.#links.get(link.name) !== link) return;
     this.#links.delete(link.name);
     link.connection?.destroy();

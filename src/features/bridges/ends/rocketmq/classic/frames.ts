@@ -8,7 +8,7 @@ import { ClusterError, readField } from '../../../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../../../base/text.js';
 
 /** Request codes. */
-export const requests = {
+export const requestCodes = {
   pull: 11,
   readOffset: 14,
   storeOffset: 15,
@@ -26,7 +26,7 @@ export const requests = {
 } as const;
 
 /** Response codes. */
-export const answers = {
+export const responseCodes = {
   ok: 0,
   error: 1,
   busy: 2,
@@ -94,7 +94,7 @@ export function requestToBytes(request: Request, id: number, flag: number, login
 
 /** Splits a byte stream into frames. It buffers at most one frame, and only the bytes that have arrived. */
 export class FrameSplitter {
-  #start = new ByteWriter();
+  #buffer = new ByteWriter();
   /** The length of the current frame, once its first four bytes have arrived. */
   #frameBytes: number | undefined;
 
@@ -102,21 +102,21 @@ export class FrameSplitter {
   add(bytes: Uint8Array): Frame[] {
     const frames: Frame[] = [];
     for (let at = 0; at < bytes.length;) {
-      const end = Math.min(bytes.length, at + (this.#frameBytes ?? 4) - this.#start.length);
-      this.#start.bytes(bytes.subarray(at, end));
+      const end = Math.min(bytes.length, at + (this.#frameBytes ?? 4) - this.#buffer.length);
+      this.#buffer.bytes(bytes.subarray(at, end));
       at = end;
-      if (this.#start.length < (this.#frameBytes ?? 4)) break;
-      const reader = new ByteReader(this.#start.view());
+      if (this.#buffer.length < (this.#frameBytes ?? 4)) break;
+      const reader = new ByteReader(this.#buffer.view());
       if (this.#frameBytes === undefined) {
         this.#frameBytes = reader.u32();
         if (this.#frameBytes < 4 || this.#frameBytes > frameBytesMax) {
           throw new ClusterError('protocol', 'this is not a name server or broker of RocketMQ, or it needs tls');
         }
-        this.#start.reset();
+        this.#buffer.reset();
       } else {
         frames.push(readFrame(reader));
         // The frame still refers to the old buffer, so that cannot be reused.
-        this.#start = new ByteWriter();
+        this.#buffer = new ByteWriter();
         this.#frameBytes = undefined;
       }
     }
@@ -215,22 +215,22 @@ const remarks = new Map([
 ]);
 
 /** Formats the error message of a response. */
-export function answerToText({ code, remark }: Frame): string {
+export function responseToMessage({ code, remark }: Frame): string {
   return `RocketMQ: ${remark === '' ? (remarks.get(code) ?? 'an error without a message') : remark} (code ${code})`;
 }
 
 /** True for a permission error. The first version of the ACL has no code of its own for it. */
 export function isForbidden({ code, remark }: Frame): boolean {
-  return code === answers.forbidden || (code === answers.error && remark.includes('AclException'));
+  return code === responseCodes.forbidden || (code === responseCodes.error && remark.includes('AclException'));
 }
 
 /** Converts an unexpected response to an error. */
-export function answerToError(answer: Frame): ClusterError {
-  return new ClusterError(isForbidden(answer) ? 'unauthorized' : 'rejected', answerToText(answer));
+export function responseToError(response: Frame): ClusterError {
+  return new ClusterError(isForbidden(response) ? 'unauthorized' : 'rejected', responseToMessage(response));
 }
 
 /** Throws unless the response reports success. */
-export function requireOk(answer: Frame): Frame {
-  if (answer.code !== answers.ok) throw answerToError(answer);
-  return answer;
+export function requireOk(response: Frame): Frame {
+  if (response.code !== responseCodes.ok) throw responseToError(response);
+  return response;
 }

@@ -4,7 +4,7 @@ import { Listeners } from '../../../../../base/listeners.js';
 import { bytesToText, textToBytes } from '../../../../../base/text.js';
 import { sleep, waitUntil } from '../../../../../base/time/waiting.js';
 import type { BridgeServer } from '../../../api/bridge.js';
-import { hostToText } from '../../clients.js';
+import { hostToString } from '../../clients.js';
 import { ConnectionPool, type Host } from './connection-pool.js';
 import {
   type Frame,
@@ -13,13 +13,13 @@ import {
   readJson,
   readList,
   type Request,
-  requests,
+  requestCodes,
   requireOk,
 } from './frames.js';
 import { type Deliver, Inbox } from './inbox.js';
 import { noTopicError } from './name-servers.js';
 import { QueueReader, type ReaderParts } from './queue-reader.js';
-import { type Queue, queueToText, readQueue, shareOf, type TopicRoute } from './routes.js';
+import { type Queue, queueToString, readQueue, shareOf, type TopicRoute } from './routes.js';
 import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.js';
 import type { TargetParts } from './write-targets.js';
 
@@ -27,12 +27,12 @@ import type { TargetParts } from './write-targets.js';
  * Interval of the rebalance rounds, which renew locks and membership. A broker expires a lock after 60 s, and a member
  * after 120 s.
  */
-const roundMs = 10_000;
-const askMaxMs = 15_000;
+const roundIntervalMs = 10_000;
+const requestTimeoutMaxMs = 15_000;
 /** Interval of the rounds while a lock or a broker is missing. */
-const againMs = 1000;
+const retryIntervalMs = 1000;
 /** Delay before a round, so that the notices of many brokers about one change cause only one round. */
-const restMs = 100;
+const debounceMs = 100;
 /** Error codes that affect only one connection. The other brokers may still work. */
 const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'unavailable']);
 
@@ -68,14 +68,14 @@ export class GroupMember {
 
   constructor(server: BridgeServer, link: Omit<TargetParts, 'pool'>, settings: GroupSettings, deliver: Deliver) {
     const { context } = link;
-    const pool = new ConnectionPool(server, context, (notice) => this.#notice(notice));
+    const pool = new ConnectionPool(server, context, (notice) => this.#onNotice(notice));
     this.#link = link;
     this.#parts = {
       context,
       pool,
       settings,
       inbox: new Inbox(deliver),
-      requestTimeoutMs: Math.min(askMaxMs, context.sendTimeoutMs),
+      requestTimeoutMs: Math.min(requestTimeoutMaxMs, context.sendTimeoutMs),
     };
     this.#topics = [...new Set([...settings.subscriptions.map(({ topic }) => topic), retryTopicOf(settings)])];
     this.#log = new LimitedLog(context.logger, context.clock, 4);
@@ -84,7 +84,7 @@ export class GroupMember {
 
   /** Resolves after the first round. */
   async start(): Promise<void> {
-    this.#run(await this.#round()).catch((error: unknown) => this.#lose(error));
+    this.#run(await this.#round()).catch((error: unknown) => this.#onLost(error));
   }
 
   /** Stores the offsets and leaves the group, so that the other members can take over immediately. */
@@ -98,7 +98,7 @@ export class GroupMember {
       await this.#releaseAll();
       const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
       await Promise.all(
-        Array.from(this.#joined.values(), ({ master }) => this.#ask(master, { code: requests.leave, fields })),
+        Array.from(this.#joined.values(), ({ master }) => this.#request(master, { code: requestCodes.leave, fields })),
       );
     } finally {
       pool.close();
@@ -116,7 +116,7 @@ export class GroupMember {
     this.#wakes.tell();
   }
 
-  #lose(error: unknown): void {
+  #onLost(error: unknown): void {
     if (!this.#isClosed) this.#parts.context.onLost(error);
   }
 
@@ -125,11 +125,11 @@ export class GroupMember {
     for (let isComplete = wasComplete; ; isComplete = await this.#round()) {
       await waitUntil(
         clock,
-        isComplete ? roundMs : againMs,
+        isComplete ? roundIntervalMs : retryIntervalMs,
         () => this.#isDue,
-        (tell) => this.#wakes.add(tell),
+        (notify) => this.#wakes.add(notify),
       );
-      if (!this.#isClosed) await sleep(clock, restMs);
+      if (!this.#isClosed) await sleep(clock, debounceMs);
       if (this.#isClosed) return;
       this.#isDue = false;
     }
@@ -142,24 +142,24 @@ export class GroupMember {
     for (const { brokers } of routes.values()) {
       for (const { name, master } of brokers) if (master !== undefined) masters.set(name, master);
     }
-    const views = await this.#atEach(masters, (master) => this.#join(master));
+    const views = await this.#onEachBroker(masters, (master) => this.#join(master));
     const share = [...routes].flatMap(([topic, route]) => {
       // Use the member list from a broker of this topic, because other brokers know members that read other topics.
       const members = route.brokers.map(({ name }) => views.get(name)).find((view) => view !== undefined);
       return members === undefined ? [] : shareOf(topic, route, members, this.#link.clientId);
     });
     if (this.#isClosed) return true;
-    const wanted = new Set(share.map(queueToText));
+    const assigned = new Set(share.map(queueToString));
     for (const [name, reader] of this.#readers) {
       const master = masters.get(reader.queue.brokerName);
-      if (!wanted.has(name) || master === undefined || hostToText(master) !== hostToText(reader.master)) {
+      if (!assigned.has(name) || master === undefined || hostToString(master) !== hostToString(reader.master)) {
         void this.#release(reader);
       }
     }
     const working = new Map([...masters].filter(([name]) => views.has(name)));
-    this.#locking = this.#atEach(working, (master, name) => this.#lock(master, name, share));
+    this.#locking = this.#onEachBroker(working, (master, name) => this.#lock(master, name, share));
     await this.#locking;
-    return share.every((queue) => this.#readers.has(queueToText(queue))) && this.#leaving.size === 0;
+    return share.every((queue) => this.#readers.has(queueToString(queue))) && this.#leaving.size === 0;
   }
 
   async #findRoutes(): Promise<Map<string, TopicRoute>> {
@@ -177,7 +177,7 @@ export class GroupMember {
   }
 
   /** Runs `work` on each broker. Resolves with the successful results by broker name, and rejects if there is none. */
-  async #atEach<Result>(
+  async #onEachBroker<Result>(
     masters: ReadonlyMap<string, Host>,
     work: (master: Host, name: string) => Promise<Result>,
   ): Promise<Map<string, Result>> {
@@ -205,13 +205,13 @@ export class GroupMember {
 
   /** Drops the state of a failed broker. Its locks are no longer certain, and a new connection is not a member. */
   #forget(master: Host): void {
-    const address = hostToText(master);
+    const address = hostToString(master);
     this.#joined.delete(address);
-    for (const reader of this.#readers.values()) if (hostToText(reader.master) === address) this.#drop(reader);
+    for (const reader of this.#readers.values()) if (hostToString(reader.master) === address) this.#drop(reader);
   }
 
   #drop(reader: QueueReader): void {
-    const name = queueToText(reader.queue);
+    const name = queueToString(reader.queue);
     reader.stop();
     if (this.#readers.get(name) === reader) this.#readers.delete(name);
   }
@@ -222,18 +222,18 @@ export class GroupMember {
     const { group } = settings;
     const atMs = context.clock.now();
     // Do not send one in every round: members with different subscriptions would trigger each other's rounds forever.
-    if (atMs - (this.#joined.get(hostToText(master))?.atMs ?? -Infinity) >= roundMs) {
-      await this.#ask(master, this.#heartbeat());
-      this.#joined.set(hostToText(master), { master, atMs });
+    if (atMs - (this.#joined.get(hostToString(master))?.atMs ?? -Infinity) >= roundIntervalMs) {
+      await this.#request(master, this.#heartbeat());
+      this.#joined.set(hostToString(master), { master, atMs });
     }
-    const request = { code: requests.members, fields: { consumerGroup: group } };
-    const answer = await this.#ask(master, request).catch((cause: unknown) => {
+    const request = { code: requestCodes.members, fields: { consumerGroup: group } };
+    const response = await this.#request(master, request).catch((cause: unknown) => {
       if (readField(cause, 'code') !== 'rejected') throw cause;
       throw new ClusterError('rejected', `${withoutCode(errorText(cause))}: create the consumer group ${group}`, {
         cause,
       });
     });
-    const members = readList(readJson(answer.body, 'list of members'), 'consumerIdList').filter(
+    const members = readList(readJson(response.body, 'list of members'), 'consumerIdList').filter(
       (id) => typeof id === 'string',
     );
     if (members.includes(this.#link.clientId)) return members;
@@ -256,7 +256,7 @@ export class GroupMember {
       consumeFromWhere: settings.start === 'latest' ? 'CONSUME_FROM_LAST_OFFSET' : 'CONSUME_FROM_FIRST_OFFSET',
       subscriptionDataSet,
     };
-    return jsonRequest(requests.heartbeat, {
+    return jsonRequest(requestCodes.heartbeat, {
       clientID: this.#link.clientId,
       producerDataSet: [],
       consumerDataSet: [consumer],
@@ -272,26 +272,26 @@ export class GroupMember {
     const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
     // A reader that was dropped during its handover still stores its offset and unlocks, so its successor waits for
     // that.
-    const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToText(queue)));
-    const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToText(queue)));
+    const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToString(queue)));
+    const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToString(queue)));
     const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);
     const queues = [...renewed.map(({ queue }) => queue), ...fresh];
     if (queues.length === 0) return;
-    const { body } = await this.#ask(master, this.#lockRequest(requests.lock, queues));
+    const { body } = await this.#request(master, this.#lockRequest(requestCodes.lock, queues));
     const locked = new Set(
-      readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToText(readQueue(one))),
+      readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToString(readQueue(one))),
     );
-    for (const reader of renewed) if (!locked.has(queueToText(reader.queue))) this.#drop(reader);
-    for (const queue of fresh) if (locked.has(queueToText(queue))) this.#read(queue, master);
+    for (const reader of renewed) if (!locked.has(queueToString(reader.queue))) this.#drop(reader);
+    for (const queue of fresh) if (locked.has(queueToString(queue))) this.#read(queue, master);
   }
 
   #read(queue: Queue, master: Host): void {
     const reader = new QueueReader(this.#parts, queue, master);
-    this.#readers.set(queueToText(queue), reader);
+    this.#readers.set(queueToString(queue), reader);
     if (this.#isClosed) return;
     reader.run().catch((error: unknown) => {
-      if (!connectionCodes.has(readField(error, 'code'))) this.#lose(error);
-      else if (this.#readers.get(queueToText(queue)) === reader) {
+      if (!connectionCodes.has(readField(error, 'code'))) this.#onLost(error);
+      else if (this.#readers.get(queueToString(queue)) === reader) {
         this.#forget(master);
         this.#wake();
       }
@@ -306,10 +306,10 @@ export class GroupMember {
     const release = async (): Promise<void> => {
       try {
         await reader.finish();
-        await this.#ask(reader.master, this.#lockRequest(requests.unlock, [reader.queue]));
+        await this.#request(reader.master, this.#lockRequest(requestCodes.unlock, [reader.queue]));
       } catch (error) {
         if (this.#parts.context.cancel.cancelled) return;
-        const queue = queueToText(reader.queue);
+        const queue = queueToString(reader.queue);
         this.#log.warn('a bridge could not hand over a queue of RocketMQ, so its last messages may come again', {
           queue,
           error,
@@ -328,18 +328,18 @@ export class GroupMember {
     return jsonRequest(code, { consumerGroup: this.#parts.settings.group, clientId: this.#link.clientId, mqSet });
   }
 
-  async #ask(master: Host, request: Request): Promise<Frame> {
+  async #request(master: Host, request: Request): Promise<Frame> {
     return requireOk(await this.#parts.pool.query(master, request, this.#parts.requestTimeoutMs));
   }
 
-  #notice({ code, body }: Frame): void {
-    if (code === requests.membersChanged) this.#wake();
-    if (code !== requests.resetOffsets) return;
+  #onNotice({ code, body }: Frame): void {
+    if (code === requestCodes.membersChanged) this.#wake();
+    if (code !== requestCodes.resetOffsets) return;
     // RocketMQ 4 leaves an offset reset to the members. Its table is not valid JSON, because the keys are objects.
     for (const [, key = '', offset] of bytesToText(body.subarray(0, jsonBytesMax)).matchAll(
       /(\{[^{}]*\}):(\d{1,15})/g,
     )) {
-      this.#readers.get(queueToText(readQueue(readJson(textToBytes(key), 'queue'))))?.reset(Number(offset));
+      this.#readers.get(queueToString(readQueue(readJson(textToBytes(key), 'queue'))))?.reset(Number(offset));
     }
   }
 }

@@ -32,8 +32,8 @@ export const bodyBytesMax: number = frameBytesMax - 256 * 1024;
 /** Size of a message in a batch, without its body and properties. */
 const itemBytes = 22;
 
-const nameEnd = '\u0001';
-const valueEnd = '\u0002';
+const nameTerminator = '\u0001';
+const valueTerminator = '\u0002';
 
 /** Properties that control a broker, or that a broker adds. */
 const systemNames = new Set(
@@ -60,7 +60,7 @@ export function propertiesToBytes(properties: Iterable<readonly [string, string]
         `the property ${shown} has no name, or the byte 1 or 2, which RocketMQ cannot store`,
       );
     }
-    if (value !== '') text += name + nameEnd + value + valueEnd;
+    if (value !== '') text += name + nameTerminator + value + valueTerminator;
   }
   const bytes = textToBytes(text);
   if (bytes.length <= propertiesBytesMax) return bytes;
@@ -68,13 +68,13 @@ export function propertiesToBytes(properties: Iterable<readonly [string, string]
 }
 
 function hasSeparator(text: string): boolean {
-  return text.includes(nameEnd) || text.includes(valueEnd);
+  return text.includes(nameTerminator) || text.includes(valueTerminator);
 }
 
 function readProperties(bytes: Uint8Array): Map<string, string> {
   const properties = new Map<string, string>();
-  for (const pair of bytesToText(bytes).split(valueEnd)) {
-    const at = pair.indexOf(nameEnd);
+  for (const pair of bytesToText(bytes).split(valueTerminator)) {
+    const at = pair.indexOf(nameTerminator);
     if (at > 0) properties.set(pair.slice(0, at), pair.slice(at + 1));
   }
   return properties;

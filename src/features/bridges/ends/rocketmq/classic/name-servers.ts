@@ -1,9 +1,9 @@
 import { ClusterError } from '../../../../../base/errors.js';
 import { LimitedLog } from '../../../../../base/limited-log.js';
 import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
-import { hostToText } from '../../clients.js';
+import { hostToString } from '../../clients.js';
 import { ConnectionPool, type Host } from './connection-pool.js';
-import { answers, requests, requireOk } from './frames.js';
+import { responseCodes, requestCodes, requireOk } from './frames.js';
 import { readRoute, type TopicRoute } from './routes.js';
 
 const defaultPort = 9876;
@@ -20,7 +20,7 @@ export class NameServers {
   readonly #routes = new Map<string, TopicRoute>();
   /** The name servers in the order in which they are tried. One that fails moves to the end. */
   #hosts: readonly Host[];
-  #hasAnswered = false;
+  #hasResponded = false;
 
   constructor(server: BridgeServer, context: BridgeContext) {
     this.#pool = new ConnectionPool(server, context);
@@ -40,8 +40,8 @@ export class NameServers {
     const errors: unknown[] = [];
     for (const host of this.#hosts) {
       try {
-        const route = await this.#ask(host, topic);
-        this.#hasAnswered = true;
+        const route = await this.#fetchRoute(host, topic);
+        this.#hasResponded = true;
         if (route === undefined) continue;
         this.#routes.set(topic, route);
         return route;
@@ -51,7 +51,7 @@ export class NameServers {
       }
     }
     const [error] = errors;
-    if (!this.#hasAnswered) throw error;
+    if (!this.#hasResponded) throw error;
     if (errors.length === this.#hosts.length && !this.#context.cancel.cancelled) {
       this.#log.warn('no name server of RocketMQ answers; a bridge keeps the routes that it has', { topic, error });
     }
@@ -62,16 +62,16 @@ export class NameServers {
     this.#pool.close();
   }
 
-  async #ask(host: Host, topic: string): Promise<TopicRoute | undefined> {
-    const answer = await this.#pool.call(host, { code: requests.route, fields: { topic } }, this.#timeoutMs);
-    if (answer.code === answers.noTopic) return undefined;
-    if (answer.code === answers.notSupported) {
+  async #fetchRoute(host: Host, topic: string): Promise<TopicRoute | undefined> {
+    const response = await this.#pool.call(host, { code: requestCodes.route, fields: { topic } }, this.#timeoutMs);
+    if (response.code === responseCodes.noTopic) return undefined;
+    if (response.code === responseCodes.notSupported) {
       throw new ClusterError(
         'unavailable',
-        `${hostToText(host)} is not a name server: give port ${defaultPort}, not a broker`,
+        `${hostToString(host)} is not a name server: give port ${defaultPort}, not a broker`,
       );
     }
-    return readRoute(requireOk(answer).body);
+    return readRoute(requireOk(response).body);
   }
 }
 

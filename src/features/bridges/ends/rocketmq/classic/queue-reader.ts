@@ -1,10 +1,10 @@
 import { sleep } from '../../../../../base/time/waiting.js';
 import type { BridgeContext } from '../../../api/bridge.js';
 import type { ConnectionPool, Host } from './connection-pool.js';
-import { answers, answerToError, type Frame, readOffset, requests, requireOk } from './frames.js';
+import { responseCodes, responseToError, type Frame, readOffset, requestCodes, requireOk } from './frames.js';
 import type { Inbox } from './inbox.js';
 import { readStored } from './messages.js';
-import { type Queue, queueToText } from './routes.js';
+import { type Queue, queueToString } from './routes.js';
 import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.js';
 
 export interface ReaderParts {
@@ -26,7 +26,12 @@ const pullCountMax = 1000;
 const pauseMs = 200;
 /** Flags of a pull: it commits an offset, may be held, and has its own filter. */
 const pullFlags = 0b111;
-const pullAnswers = new Set<number>([answers.ok, answers.nothingNew, answers.noMatch, answers.offsetMoved]);
+const pullResponseCodes = new Set<number>([
+  responseCodes.ok,
+  responseCodes.nothingNew,
+  responseCodes.noMatch,
+  responseCodes.offsetMoved,
+]);
 
 /**
  * Reads one queue that this member has locked. An offset is only committed when all messages before it have been
@@ -75,9 +80,9 @@ export class QueueReader {
         subVersion: 0,
       };
       const timeoutMs = holdMs + holdCheckMs + Math.max(requestTimeoutMs, context.sendTimeoutMs);
-      const answer = await pool.call(this.master, { code: requests.pull, fields }, timeoutMs);
-      if (!this.#wantsAnswer()) continue;
-      this.#delivering = answer.code === answers.busy ? undefined : this.#take(answer, offset);
+      const response = await pool.call(this.master, { code: requestCodes.pull, fields }, timeoutMs);
+      if (!this.#needsResponse()) continue;
+      this.#delivering = response.code === responseCodes.busy ? undefined : this.#take(response, offset);
       await this.#delivering;
       this.#delivering = undefined;
       // Avoid a busy loop: some brokers do not hold pulls, and none does while it is busy.
@@ -102,10 +107,10 @@ export class QueueReader {
     // A failure is reported by `run`, and leaves the offset before these messages.
     await Promise.allSettled([this.#delivering ?? Promise.resolve()]);
     const commitOffset = this.#resetOffset ?? this.#offset;
-    if (commitOffset !== undefined) requireOk(await this.#ask(requests.storeOffset, { commitOffset }));
+    if (commitOffset !== undefined) requireOk(await this.#request(requestCodes.storeOffset, { commitOffset }));
   }
 
-  #wantsAnswer(): boolean {
+  #needsResponse(): boolean {
     return !this.#isStopped && this.#resetOffset === undefined;
   }
 
@@ -114,7 +119,7 @@ export class QueueReader {
     return { consumerGroup: this.#parts.settings.group, topic, queueId, bname: brokerName };
   }
 
-  #ask(code: number, more: Record<string, number | boolean> = {}): Promise<Frame> {
+  #request(code: number, more: Record<string, number | boolean> = {}): Promise<Frame> {
     return this.#parts.pool.call(
       this.master,
       { code, fields: { ...this.#fields, ...more } },
@@ -124,26 +129,27 @@ export class QueueReader {
 
   async #findStart(): Promise<number> {
     const { settings } = this.#parts;
-    const stored = await this.#ask(requests.readOffset, { setZeroIfNotFound: false });
-    if (stored.code !== answers.noOffset) return readOffset(requireOk(stored), 'offset');
+    const stored = await this.#request(requestCodes.readOffset, { setZeroIfNotFound: false });
+    if (stored.code !== responseCodes.noOffset) return readOffset(requireOk(stored), 'offset');
     if (settings.start === 'latest' && this.queue.topic !== retryTopicOf(settings)) {
-      return readOffset(requireOk(await this.#ask(requests.lastOffset)), 'offset');
+      return readOffset(requireOk(await this.#request(requestCodes.lastOffset)), 'offset');
     }
     // The first pull will find the oldest message. Querying its offset would need more permissions than a consumer has.
     this.#isNew = true;
     return 0;
   }
 
-  async #take(answer: Frame, offset: number): Promise<void> {
+  async #take(response: Frame, offset: number): Promise<void> {
     const { inbox, settings, context } = this.#parts;
-    if (!pullAnswers.has(answer.code)) throw answerToError(answer);
-    const next = readOffset(answer, 'nextBeginOffset');
-    if (answer.code === answers.ok) await inbox.add(toReceived(settings, this.queue, readStored(answer.body)));
-    if (answer.code === answers.offsetMoved && next !== offset && !this.#isNew) {
+    if (!pullResponseCodes.has(response.code)) throw responseToError(response);
+    const next = readOffset(response, 'nextBeginOffset');
+    if (response.code === responseCodes.ok)
+      await inbox.add(toReceived(settings, this.queue, readStored(response.body)));
+    if (response.code === responseCodes.offsetMoved && next !== offset && !this.#isNew) {
       context.logger.warn(
         'a bridge continues at another offset, because RocketMQ has deleted messages or the group was reset',
         {
-          queue: queueToText(this.queue),
+          queue: queueToString(this.queue),
           from: offset,
           to: next,
         },

@@ -48,13 +48,13 @@ export function readRoute(bytes: Uint8Array): TopicRoute {
   const brokers = readList(route, 'queueDatas').map((queues): BrokerRoute => {
     const name = readField(queues, 'brokerName');
     if (typeof name !== 'string') throw malformed('route');
-    const rights = readCount(queues, 'perm');
+    const permissions = readCount(queues, 'perm');
     const master = masters.get(name);
     return {
       name,
       master: master === undefined ? undefined : readHost(master),
-      readQueues: (rights & mayRead) === 0 ? 0 : readCount(queues, 'readQueueNums'),
-      writeQueues: (rights & mayWrite) === 0 ? 0 : readCount(queues, 'writeQueueNums'),
+      readQueues: (permissions & mayRead) === 0 ? 0 : readCount(queues, 'readQueueNums'),
+      writeQueues: (permissions & mayWrite) === 0 ? 0 : readCount(queues, 'writeQueueNums'),
     };
   });
   const order = readField(route, 'orderTopicConf');
@@ -122,7 +122,7 @@ export function shareOf(topic: string, route: TopicRoute, members: readonly stri
 }
 
 /** Formats a queue, as a map key and for log messages. */
-export function queueToText({ topic, brokerName, queueId }: Queue): string {
+export function queueToString({ topic, brokerName, queueId }: Queue): string {
   return `${topic}/${brokerName}/${queueId}`;
 }
 

@@ -1,6 +1,6 @@
 import type { ReceivedMessage } from '../../../api/bridge.js';
 import { isSystemProperty, type Stored, unpack } from './messages.js';
-import { type Queue, queueToText } from './routes.js';
+import { type Queue, queueToString } from './routes.js';
 
 /** An item of `subscription`. */
 export interface Subscription {
@@ -51,16 +51,16 @@ export function* toReceived(
       const message = {
         payload,
         headers,
-        id: properties.get('UNIQ_KEY') ?? `${queueToText(queue)}/${offset}`,
+        id: properties.get('UNIQ_KEY') ?? `${queueToString(queue)}/${offset}`,
         ...(key === undefined ? {} : { key }),
         ...(unreadable === undefined ? {} : { unreadable }),
       };
-      const wanting = [...settings.subscriptions.entries()].filter(
+      const matching = [...settings.subscriptions.entries()].filter(
         ([, one]) => one.topic === topic && (one.tags?.includes(tag ?? '') ?? true),
       );
-      for (const [route, { name }] of wanting) yield { ...message, route, topic: name };
+      for (const [route, { name }] of matching) yield { ...message, route, topic: name };
       // The bridge counts a message without a route as filtered.
-      if (wanting.length === 0) yield { ...message, route: -1, topic };
+      if (matching.length === 0) yield { ...message, route: -1, topic };
     }
   }
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../../base/errors.js';
 import type { BridgeContext } from '../../../api/bridge.js';
 import type { ConnectionPool, Host } from './connection-pool.js';
-import { jsonRequest, requests, requireOk } from './frames.js';
+import { jsonRequest, requestCodes, requireOk } from './frames.js';
 import { type NameServers, noTopicError } from './name-servers.js';
 import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './routes.js';
 
@@ -100,10 +100,10 @@ export class WriteTargets {
     const { topic } = this.settings;
     if (route === undefined) return noTopicError(topic);
     if (broker?.master === undefined || broker.writeQueues === 0) {
-      const fault = broker?.master === undefined ? 'is offline' : 'may not be written';
+      const problem = broker?.master === undefined ? 'is offline' : 'may not be written';
       return new ClusterError(
         'unavailable',
-        `RocketMQ: ${name} of the topic ${topic} ${fault}, and its keys wait. If that is for good, give the others in the field brokers`,
+        `RocketMQ: ${name} of the topic ${topic} ${problem}, and its keys wait. If that is for good, give the others in the field brokers`,
       );
     }
     await greet(this.#parts, broker.master);
@@ -113,7 +113,11 @@ export class WriteTargets {
 
 /** Sends a heartbeat. Rejects unless the broker responds and accepts the login. */
 export async function greet({ pool, context, clientId }: TargetParts, master: Host): Promise<void> {
-  const heartbeat = jsonRequest(requests.heartbeat, { clientID: clientId, producerDataSet: [], consumerDataSet: [] });
+  const heartbeat = jsonRequest(requestCodes.heartbeat, {
+    clientID: clientId,
+    producerDataSet: [],
+    consumerDataSet: [],
+  });
   requireOk(await pool.query(master, heartbeat, context.sendTimeoutMs));
 }
 

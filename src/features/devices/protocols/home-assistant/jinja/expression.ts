@@ -2,7 +2,7 @@ import { describeGiven } from '../../../../../base/option-checks.js';
 import { findOwn } from '../../../models/document-field.js';
 import { formatWithPercent } from './formats.js';
 import { type Call, type Callable, filters, functions, methods, tests } from './functions.js';
-import type { Words } from './tokens.js';
+import type { Tokens } from './tokens.js';
 import {
   comparisons,
   type Compute,
@@ -28,19 +28,19 @@ const depthMax = 32;
  * syntax.
  */
 export class ExpressionReader {
-  readonly #words: Words;
+  readonly #tokens: Tokens;
   #depth = 0;
 
-  constructor(words: Words) {
-    this.#words = words;
+  constructor(tokens: Tokens) {
+    this.#tokens = tokens;
   }
 
   read(): Compute {
     if ((this.#depth += 1) > depthMax) throw unsupported(`more than ${depthMax} levels`);
     let value = this.readWithoutIf();
-    if (this.#words.take('if')) {
+    if (this.#tokens.take('if')) {
       const [chosen, condition] = [value, this.readWithoutIf()];
-      const otherwise = this.#words.take('else') ? this.read() : leaveOut;
+      const otherwise = this.#tokens.take('else') ? this.read() : omit;
       value = (run) => (holds(run, condition) ? chosen(run) : otherwise(run));
     }
     this.#depth -= 1;
@@ -53,7 +53,7 @@ export class ExpressionReader {
 
   #readLogic(word: 'or' | 'and', readSide: () => Compute): Compute {
     const sides = [readSide()];
-    while (this.#words.take(word)) sides.push(readSide());
+    while (this.#tokens.take(word)) sides.push(readSide());
     if (sides.length === 1) return sides[0] ?? nothing;
     return (run) => {
       let value: unknown;
@@ -66,21 +66,21 @@ export class ExpressionReader {
   }
 
   #readNot(): Compute {
-    if (!this.#words.take('not')) return this.#readComparison();
+    if (!this.#tokens.take('not')) return this.#readComparison();
     const inner = this.#readNot();
     return (run) => !holds(run, inner);
   }
 
   /** `a < b < c` is `a < b and b < c`. */
   #readComparison(): Compute {
-    const words = this.#words;
+    const tokens = this.#tokens;
     const links: Compute[] = [];
     for (let left = this.#readLevel(0); ;) {
-      const isNotIn = words.peek() === 'not' && words.peek(1) === 'in';
-      const operator = findOwn(comparisons, isNotIn ? 'not in' : words.peek());
+      const isNotIn = tokens.peek() === 'not' && tokens.peek(1) === 'in';
+      const operator = findOwn(comparisons, isNotIn ? 'not in' : tokens.peek());
       if (operator === undefined) return links.length === 0 ? left : (run) => links.every((link) => link(run) === true);
-      if (isNotIn) words.next();
-      words.next();
+      if (isNotIn) tokens.next();
+      tokens.next();
       const right = this.#readLevel(0);
       links.push(apply(operator, left, right));
       left = right;
@@ -91,17 +91,17 @@ export class ExpressionReader {
     if (level === operators.length) return this.#readFilters(this.#readSigned());
     let value = this.#readLevel(level + 1);
     for (;;) {
-      const operator = findOwn(operators[level], this.#words.peek());
+      const operator = findOwn(operators[level], this.#tokens.peek());
       if (operator === undefined) return value;
-      const isPercent = this.#words.next() === '%';
+      const isPercent = this.#tokens.next() === '%';
       const right = this.#readLevel(level + 1);
       value = isPercent ? applyPercent(operator, value, right) : apply(operator, value, right);
     }
   }
 
   #readSigned(): Compute {
-    if (this.#words.take('+')) return this.#readSigned();
-    if (!this.#words.take('-')) return this.#readMembers(this.#readValue());
+    if (this.#tokens.take('+')) return this.#readSigned();
+    if (!this.#tokens.take('-')) return this.#readMembers(this.#readValue());
     return apply(
       (value) => (Number.isNaN(toNumber(value)) ? undefined : 0 - toNumber(value)),
       this.#readSigned(),
@@ -110,19 +110,19 @@ export class ExpressionReader {
   }
 
   #readMembers(value: Compute): Compute {
-    const words = this.#words;
-    if (words.take('[')) return this.#readMembers(this.#readItem(value));
-    if (!words.take('.')) return value;
-    const name = words.next();
-    if (words.peek() === '(') return this.#readMembers(this.#readCall(find(methods, name, 'method'), value));
+    const tokens = this.#tokens;
+    if (tokens.take('[')) return this.#readMembers(this.#readItem(value));
+    if (!tokens.take('.')) return value;
+    const name = tokens.next();
+    if (tokens.peek() === '(') return this.#readMembers(this.#readCall(find(methods, name, 'method'), value));
     return this.#readMembers((run) => (run.charge(1), findMember(value(run), name)));
   }
 
   #readItem(value: Compute): Compute {
-    const words = this.#words;
-    const from = words.peek() === ':' ? nothing : this.read();
-    const to = words.take(':') ? (words.peek() === ']' ? nothing : this.read()) : undefined;
-    words.expect(']');
+    const tokens = this.#tokens;
+    const from = tokens.peek() === ':' ? nothing : this.read();
+    const to = tokens.take(':') ? (tokens.peek() === ']' ? nothing : this.read()) : undefined;
+    tokens.expect(']');
     if (to === undefined) return (run) => findMember(value(run), run.chargeFor(from(run)));
     return (run) => {
       const whole = run.chargeFor(value(run));
@@ -135,11 +135,11 @@ export class ExpressionReader {
   }
 
   #readFilters(value: Compute): Compute {
-    const words = this.#words;
-    if (words.take('|')) return this.#readFilters(this.#readCall(find(filters, words.next(), 'filter'), value));
-    if (!words.take('is')) return value;
-    const isNegated = words.take('not');
-    const name = words.next();
+    const tokens = this.#tokens;
+    if (tokens.take('|')) return this.#readFilters(this.#readCall(find(filters, tokens.next(), 'filter'), value));
+    if (!tokens.take('is')) return value;
+    const isNegated = tokens.take('not');
+    const name = tokens.next();
     const test = find(tests, name === 'None' ? 'none' : name, 'test');
     const other = test.length > 1 ? this.#readMembers(this.#readValue()) : nothing;
     return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
@@ -150,14 +150,14 @@ export class ExpressionReader {
    * takes its place.
    */
   #readCall(callable: Callable, value?: Compute): Compute {
-    const words = this.#words;
+    const tokens = this.#tokens;
     const given: Compute[] = value === undefined ? [] : [value];
     const named: [string, Compute][] = [];
-    if (words.take('(')) {
+    if (tokens.take('(')) {
       this.#readList(')', () => {
-        if (words.peek(1) !== '=') return void given.push(this.read());
-        const name = words.name();
-        words.next();
+        if (tokens.peek(1) !== '=') return void given.push(this.read());
+        const name = tokens.name();
+        tokens.next();
         return void named.push([name, this.read()]);
       });
     }
@@ -175,22 +175,22 @@ export class ExpressionReader {
   /** Reads comma-separated items up to `end`. Returns whether there was a comma. */
   #readList(end: string, readOne: () => void): boolean {
     let hasComma = false;
-    while (!this.#words.take(end)) {
+    while (!this.#tokens.take(end)) {
       readOne();
-      if (this.#words.peek() === end) continue;
-      this.#words.expect(',');
+      if (this.#tokens.peek() === end) continue;
+      this.#tokens.expect(',');
       hasComma = true;
     }
     return hasComma;
   }
 
   #readValue(): Compute {
-    const words = this.#words;
-    if (words.take('(')) return this.#readItems(')');
-    if (words.take('[')) return this.#readItems(']');
-    if (words.take('{')) return this.#readObject();
-    if (!/^(?:['"][^]|\d)/.test(words.peek())) return this.#readName(words.name());
-    const word = words.next();
+    const tokens = this.#tokens;
+    if (tokens.take('(')) return this.#readItems(')');
+    if (tokens.take('[')) return this.#readItems(']');
+    if (tokens.take('{')) return this.#readObject();
+    if (!/^(?:['"][^]|\d)/.test(tokens.peek())) return this.#readName(tokens.name());
+    const word = tokens.next();
     const constant = /^\d/.test(word)
       ? Number(word)
       : word.slice(1, -1).replaceAll(/\\([^])/g, (all, letter: string) => findOwn(escapes, letter) ?? all);
@@ -199,9 +199,9 @@ export class ExpressionReader {
   }
 
   #readName(first: string): Compute {
-    const words = this.#words;
-    const name = first === 'dict' && words.take('.') ? `dict.${words.name()}` : first;
-    if (words.peek() === '(') return this.#readCall(find(functions, name, 'function'));
+    const tokens = this.#tokens;
+    const name = first === 'dict' && tokens.take('.') ? `dict.${tokens.name()}` : first;
+    if (tokens.peek() === '(') return this.#readCall(find(functions, name, 'function'));
     if (name === 'states' || name === 'this') throw unsupported(`the state of an entity (${name})`);
     const constant = findOwn(constants, name.toLowerCase());
     return constant === undefined ? (run) => (run.charge(1), run.names.get(name)) : () => constant;
@@ -218,7 +218,7 @@ export class ExpressionReader {
     const fields: [Compute, Compute][] = [];
     this.#readList('}', () => {
       const name = this.read();
-      this.#words.expect(':');
+      this.#tokens.expect(':');
       fields.push([name, this.read()]);
     });
     return (run) => Object.fromEntries(fields.map(([name, value]) => [toText(run.chargeFor(name(run))), value(run)]));
@@ -239,8 +239,8 @@ function apply(operator: Operator, left: Compute, right: Compute): Compute {
 function applyPercent(remainder: Operator, left: Compute, right: Compute): Compute {
   return (run) => {
     const [first, second] = run.chargeFor([left(run), right(run)]);
-    const isForm = typeof first === 'string' && first.includes('%');
-    return isForm ? formatWithPercent(run, first, [second].flat()) : remainder(first, second);
+    const isFormat = typeof first === 'string' && first.includes('%');
+    return isFormat ? formatWithPercent(run, first, [second].flat()) : remainder(first, second);
   };
 }
 
@@ -250,7 +250,7 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
   return found;
 }
 
-function leaveOut(run: Run): undefined {
+function omit(run: Run): undefined {
   run.omittedCount += 1;
   return undefined;
 }

@@ -22,7 +22,7 @@ import {
   type Run,
   toList,
   toNumber,
-  toSought,
+  toSearchString,
   toText,
 } from './values.js';
 
@@ -122,11 +122,11 @@ function join(items: readonly unknown[], between: string, run: Run): string {
 
 function split(text: string, call: Call): readonly string[] {
   const separator = argument(call, 0, 'sep') ?? undefined;
-  const most = toNumber(argument(call, 1, 'maxsplit') ?? -1);
-  const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toSought(separator));
+  const splitsMax = toNumber(argument(call, 1, 'maxsplit') ?? -1);
+  const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toSearchString(separator));
   call.run.charge(parts.length);
-  return most >= 0 && parts.length > most + 1
-    ? [...parts.slice(0, most), parts.slice(most).join(toText(separator ?? ' '))]
+  return splitsMax >= 0 && parts.length > splitsMax + 1
+    ? [...parts.slice(0, splitsMax), parts.slice(splitsMax).join(toText(separator ?? ' '))]
     : parts;
 }
 
@@ -182,14 +182,15 @@ function replaceMatches(text: string, call: Call): string {
 }
 
 /** Implements `select`, `reject`, `selectattr` and `rejectattr`. */
-function choose(isWanted: boolean, hasAttribute: boolean): Callable {
+function choose(isSelected: boolean, hasAttribute: boolean): Callable {
   return ofList((items, { run, list }) => {
     const [name, other] = hasAttribute ? list.slice(1) : list;
     const test = name === undefined ? isTrue : findOwn(tests, toText(name));
     if (test === undefined) throw failure(`the test ${toText(name).slice(0, 40)} is not supported`);
     return items.filter(
       (item) =>
-        isTrue(test(hasAttribute ? findMember(item, run.chargeFor(list[0])) : item, run.chargeFor(other))) === isWanted,
+        isTrue(test(hasAttribute ? findMember(item, run.chargeFor(list[0])) : item, run.chargeFor(other))) ===
+        isSelected,
     );
   });
 }
@@ -254,13 +255,13 @@ const pairsOf: Callable = (value) => (hasFields(value) ? Object.entries(value) :
 const isNumber = (value: unknown): boolean => findNumber(value) !== undefined;
 
 /** Filters that are also string methods. */
-const ofTexts: Readonly<Record<string, Callable>> = {
+const stringFilters: Readonly<Record<string, Callable>> = {
   lower: ofText((text) => text.toLowerCase()),
   upper: ofText((text) => text.toUpperCase()),
   capitalize: ofText(capitalize),
   title: ofCharacters((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
-  replace: ofText((text, { run, list: [from, to, most = -1] }) =>
-    join(split(text, { run, list: [toText(from), most], named: {} }), toText(to), run),
+  replace: ofText((text, { run, list: [from, to, splitsMax = -1] }) =>
+    join(split(text, { run, list: [toText(from), splitsMax], named: {} }), toText(to), run),
   ),
 };
 
@@ -282,7 +283,7 @@ const conversions: Readonly<Record<string, Callable>> = {
 
 /** The filters of Jinja and of Home Assistant that need no state of Home Assistant. */
 export const filters: Readonly<Record<string, Callable>> = {
-  ...ofTexts,
+  ...stringFilters,
   ...conversions,
   round,
   abs: (value) => findNumber(Math.abs(toNumber(value))),
@@ -330,7 +331,7 @@ export const filters: Readonly<Record<string, Callable>> = {
 
 /** The methods of strings, objects and times. */
 export const methods: Readonly<Record<string, Callable>> = {
-  ...ofTexts,
+  ...stringFilters,
   get: (value, { list: [key, otherwise = null] }) => {
     const found = findMember(value, key);
     return found === undefined && value !== undefined ? otherwise : found;
@@ -344,7 +345,7 @@ export const methods: Readonly<Record<string, Callable>> = {
   rstrip: strip('end'),
   startswith: ofText((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
   endswith: ofText((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
-  find: ofText((text, { list }) => text.indexOf(toSought(list[0]))),
+  find: ofText((text, { list }) => text.indexOf(toSearchString(list[0]))),
   isdigit: ofText((text) => /^\d+$/.test(text)),
   join: ofText((text, { run, list }) => join(toList(list[0]), text, run)),
   format: ofCharacters((text, { run, list }) => formatWithBraces(run, text, list)),

@@ -26,7 +26,10 @@ function compile(run: Run, source: string): LinearPattern {
   const known = patterns.get(source);
   if (known !== undefined) return known;
   // RE2 expands a counted repetition into that many copies.
-  const copies = [...source.matchAll(/[{,](\d+)/g)].reduce((most, [, count]) => most * Math.max(1, Number(count)), 1);
+  const copies = [...source.matchAll(/[{,](\d+)/g)].reduce(
+    (product, [, count]) => product * Math.max(1, Number(count)),
+    1,
+  );
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
   // When ignoring case, RE2 iterates over every character of a wide range or class.
   const wideClasses = source.match(/-(?:\\[^\W_dsw]|\\?[^\0-\x7f])|\\p/gi)?.length ?? 0;

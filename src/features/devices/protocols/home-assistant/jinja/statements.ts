@@ -1,6 +1,6 @@
 import { hasFields } from '../../../../../base/value-paths.js';
 import { ExpressionReader, holds } from './expression.js';
-import type { Part, Words } from './tokens.js';
+import type { Part, Tokens } from './tokens.js';
 import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';
 
 /** A compiled part of a template. It appends what it prints to `output`. */
@@ -32,13 +32,13 @@ function print(value: Compute): Statement {
   return (run, output) => void output.push(run.chargeFor(value(run)));
 }
 
-function readToEnd(words: Words): Compute {
+function readToEnd(words: Tokens): Compute {
   const value = new ExpressionReader(words).read();
   words.expect('');
   return value;
 }
 
-function readStatement(words: Words, parts: Part[]): Statement {
+function readStatement(words: Tokens, parts: Part[]): Statement {
   if (words.take('if')) return readIf(words, parts);
   if (words.take('for')) return readFor(words, parts);
   if (words.take('set')) return readSet(words);
@@ -50,14 +50,14 @@ function readStatement(words: Words, parts: Part[]): Statement {
 }
 
 /** Consumes the next part if it is the statement `word`. */
-function takeStatement(parts: Part[], word: string): Words | undefined {
+function takeStatement(parts: Part[], word: string): Tokens | undefined {
   const [part] = parts;
   if (typeof part !== 'object' || !part.words.take(word)) return undefined;
   parts.shift();
   return part.words;
 }
 
-function readIf(words: Words, parts: Part[]): Statement {
+function readIf(words: Tokens, parts: Part[]): Statement {
   const [condition, chosen] = [readToEnd(words), readBody(parts)];
   const next = takeStatement(parts, 'elif');
   const otherwise = next === undefined ? takeStatement(parts, 'else') && readBody(parts) : readIf(next, parts);
@@ -65,7 +65,7 @@ function readIf(words: Words, parts: Part[]): Statement {
   return (run, output) => (holds(run, condition) ? chosen : otherwise)?.(run, output);
 }
 
-function readNames(words: Words): readonly string[] {
+function readNames(words: Tokens): readonly string[] {
   const names = [words.name()];
   while (words.take(',')) names.push(words.name());
   return names;
@@ -76,7 +76,7 @@ function assign(run: Run, names: readonly string[], value: unknown): void {
   for (const [at, name] of names.entries()) run.names.set(name, names.length === 1 ? value : findMember(value, at));
 }
 
-function readSet(words: Words): Statement {
+function readSet(words: Tokens): Statement {
   const names = readNames(words);
   const field = words.take('.') ? words.name() : undefined;
   words.expect('=');
@@ -90,7 +90,7 @@ function readSet(words: Words): Statement {
   };
 }
 
-function readFor(words: Words, parts: Part[]): Statement {
+function readFor(words: Tokens, parts: Part[]): Statement {
   const names = readNames(words);
   words.expect('in');
   const list = new ExpressionReader(words).readWithoutIf();

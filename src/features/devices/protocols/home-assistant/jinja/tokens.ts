@@ -2,20 +2,20 @@ import { describeGiven } from '../../../../../base/option-checks.js';
 import { unsupported } from './values.js';
 
 /** Literal text between tags, or the tokens of an output (`{{ }}`) or a statement (`{% %}`). */
-export type Part = string | { readonly isStatement: boolean; readonly words: Words };
+export type Part = string | { readonly isStatement: boolean; readonly words: Tokens };
 
 /** The tokens of one tag, which a parser consumes from the front. */
-export class Words {
-  readonly #words: readonly string[];
+export class Tokens {
+  readonly #tokens: readonly string[];
   #at = 0;
 
-  constructor(words: readonly string[]) {
-    this.#words = words;
+  constructor(tokens: readonly string[]) {
+    this.#tokens = tokens;
   }
 
   /** Returns a token without consuming it, or an empty string at the end. */
   peek(ahead = 0): string {
-    return this.#words[this.#at + ahead] ?? '';
+    return this.#tokens[this.#at + ahead] ?? '';
   }
 
   next(): string {
@@ -52,12 +52,12 @@ export function splitTemplate(text: string): Part[] {
     const before = rest.slice(0, tag.index);
     parts.push(tag[2] === '-' ? before.trimEnd() : before);
     rest = rest.slice(tag.index + tag[0].length);
-    const words: string[] = [];
-    const length = tag[1] === '#' ? rest.indexOf('#}') : readWords(rest, tag[1] === '%' ? '%}' : '}}', words);
+    const tokens: string[] = [];
+    const length = tag[1] === '#' ? rest.indexOf('#}') : tokenize(rest, tag[1] === '%' ? '%}' : '}}', tokens);
     if (length < 0) throw unsupported('a tag without an end');
     const trims = rest[length - 1] === '-';
     if (tag[1] !== '#') {
-      parts.push({ isStatement: tag[1] === '%', words: new Words(trims ? words.slice(0, -1) : words) });
+      parts.push({ isStatement: tag[1] === '%', words: new Tokens(trims ? tokens.slice(0, -1) : tokens) });
     }
     rest = trims ? rest.slice(length + 2).trimStart() : rest.slice(length + 2);
   }
@@ -68,15 +68,15 @@ const word =
   /'(?:\\[^]|[^'\\])*'|"(?:\\[^]|[^"\\])*"|(?<![\w.])\d+(?:\.\d+)?(?:e[+-]?\d+)?(?!\w)|\w+|[=!<>]=|\/\/|\*\*|\S/g;
 
 /**
- * Appends the tokens of a tag to `words`. Returns the offset at which the tag ends, or -1. The braces of an object do
+ * Appends the tokens of a tag to `tokens`. Returns the offset at which the tag ends, or -1. The braces of an object do
  * not end the tag.
  */
-function readWords(text: string, end: string, words: string[]): number {
+function tokenize(text: string, end: string, tokens: string[]): number {
   let open = 0;
   for (const { 0: found, index } of text.matchAll(word)) {
     if (open === 0 && text.startsWith(end, index)) return index;
     open += Number(found === '{') - Number(found === '}');
-    words.push(found);
+    tokens.push(found);
   }
   return -1;
 }

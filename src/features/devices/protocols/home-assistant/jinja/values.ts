@@ -76,7 +76,7 @@ export function toText(value: unknown): string {
  * Converts a value to a search string. Its length is limited, because JavaScript needs quadratic time to search for a
  * long one.
  */
-export function toSought(value: unknown): string {
+export function toSearchString(value: unknown): string {
   const text = toText(value);
   if (text.length > 250) throw failure('it searches for a string of more than 250 characters');
   return text;
@@ -116,7 +116,7 @@ export function isEqual(left: unknown, right: unknown): boolean {
 }
 
 function contains(whole: unknown, part: unknown): boolean {
-  if (typeof whole === 'string') return typeof part === 'string' && whole.includes(toSought(part));
+  if (typeof whole === 'string') return typeof part === 'string' && whole.includes(toSearchString(part));
   if (!Array.isArray(whole)) return hasFields(whole) && Object.hasOwn(whole, toText(part));
   const text = typeof part === 'object' ? toText(part) : undefined;
   return whole.some((item) =>
