@@ -14,7 +14,7 @@ import { switchTheme } from './ui/theme.js';
 
 /** The page layout: the navigation, the header and the selected view. */
 export function Shell({ session }: { session: SessionInfo }): VNode {
-  const [place, setPlace] = useState(location.hash);
+  const [hash, setHash] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
   const cluster = useCluster(session);
   const problems = [...(cluster.data?.problems ?? []), ...useModuleProblems(session)].toSorted((left, right) =>
@@ -28,7 +28,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
   const title = view?.title ?? 'Not available';
   useEffect(() => {
-    const update = (): void => setPlace(location.hash);
+    const update = (): void => setHash(location.hash);
     addEventListener('hashchange', update);
     update();
     return () => removeEventListener('hashchange', update);
@@ -38,7 +38,7 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
     // After navigation, move the focus to the heading, so that a screen reader starts at the new view. A filter inside
     // the view keeps the focus.
     if (!document.activeElement?.closest('main')) heading.current?.focus();
-  }, [place]);
+  }, [hash]);
   return (
     <div class="shell">
       <Navigation session={session} allowed={allowed} current={view} skip={() => heading.current?.focus()} />

@@ -60,8 +60,8 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
     summary: cli.summary ?? operation.summary,
     flags: cli.flags ?? fields(Object.fromEntries(withFlag)),
     run: async (work, input) => {
-      const asker = { name: undefined, deviceScope: undefined };
-      const sent = await (cli.send === undefined ? operation.send(input, asker) : cli.send(input, work));
+      const caller = { name: undefined, deviceScope: undefined };
+      const sent = await (cli.send === undefined ? operation.send(input, caller) : cli.send(input, work));
       if (cli.show !== undefined) return cli.show(work, await work.call(wire, sent), input);
       let isEmpty = true;
       for await (const row of wire.method.kind === 'stream'

@@ -8,15 +8,15 @@ import { endsInTime } from '../base/time/waiting.js';
  * Prompts for a confirmation. Resolves with `undefined` only if no key was pressed in time. An unfinished line, Ctrl-C
  * and the end of the input all mean no.
  */
-export async function askYesOrNo(
+export async function promptYesOrNo(
   question: string,
   timeoutMs: number,
   clock: Clock,
   options: ReadLineOptions,
 ): Promise<boolean | undefined> {
   const lines = createInterface({ ...options, prompt: `${question} [y/N] `, historySize: 0 });
-  let answer: boolean | undefined;
-  const refuse = (): void => void (answer = false);
+  let result: boolean | undefined;
+  const refuse = (): void => void (result = false);
   options.input.on('data', refuse);
   const typed = new Promise<string | void>((resolve) => lines.once('line', resolve).once('close', resolve));
   lines.prompt();
@@ -26,7 +26,7 @@ export async function askYesOrNo(
   const line = await typed;
   if (typeof line === 'string') return /^y(?:es)?$/i.test(line.trim());
   options.output?.write('\n');
-  return answer;
+  return result;
 }
 
 /**

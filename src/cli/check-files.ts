@@ -53,8 +53,8 @@ export async function checkFile(
     const lines = withoutCode(error.message)
       .replace(/^nothing was changed:\n/, '')
       .split('\n');
-    const faults = lines.map((line) => (line.includes(file) || line.startsWith(' ') ? line : `${file}: ${line}`));
-    return { file, ...(type === undefined ? {} : { type }), faults, warnings: [] };
+    const errors = lines.map((line) => (line.includes(file) || line.startsWith(' ') ? line : `${file}: ${line}`));
+    return { file, ...(type === undefined ? {} : { type }), faults: errors, warnings: [] };
   }
 }
 
@@ -75,7 +75,7 @@ async function checkRuleFiles(
 ): Promise<readonly string[]> {
   const warnings: string[] = [];
   // The node is never started. It only gives the rules a clock.
-  await checkRules(createNode({ logger: false }), files, { steps, functions }, (doubt) => warnings.push(doubt));
+  await checkRules(createNode({ logger: false }), files, { steps, functions }, (warning) => warnings.push(warning));
   return warnings;
 }
 
@@ -89,10 +89,14 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
   if (products.length > 0) await readProductFiles(products);
   if (profiles.length > 0) await loadDeviceProtocol(profiles);
   const isLoaded = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
-  const doubts = isLoaded ? await checkRuleFiles(rules, extensions) : [];
+  const ruleWarnings = isLoaded ? await checkRuleFiles(rules, extensions) : [];
   const unchecked = isLoaded || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
   const missing = findMissingFiles(config).map((field) => `${field} names a file that is not on this machine`);
-  return [...config.warnings, ...doubts, ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`)];
+  return [
+    ...config.warnings,
+    ...ruleWarnings,
+    ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`),
+  ];
 }
 
 /**
@@ -134,7 +138,7 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
       if (kind === undefined) throw new Error(`kind: give one of ${[...kinds.keys()].join(', ')}`);
       // Only rules get warnings here. Other kinds would warn about each template that looks like a placeholder.
       const warn =
-        kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
+        kindOf(draft.resource.id) === 'rule' ? (warning: string) => warnings.push(`${file}: ${warning}`) : undefined;
       await kind.check({ ...document, warn }, extensions);
     } catch (error) {
       faults.push(...toFileErrors(draft, locateError(document.source, error)));
@@ -148,9 +152,12 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
 /** Detects the type of a file: the one whose fields match most top-level keys of the first document. */
 async function findType(file: string): Promise<FileType> {
   const documents = [...parseYaml(await readText(file), { merge: true })];
-  const [fault] = documents.flatMap((document) => document.findError() ?? []);
-  if (fault !== undefined) {
-    throw new ClusterError('invalid-options', `${file}:${fault.line}:${fault.column}: ${fault.message}`);
+  const [syntaxError] = documents.flatMap((document) => document.findError() ?? []);
+  if (syntaxError !== undefined) {
+    throw new ClusterError(
+      'invalid-options',
+      `${file}:${syntaxError.line}:${syntaxError.column}: ${syntaxError.message}`,
+    );
   }
   const first = documents.find(({ isEmpty }) => !isEmpty)?.values().value;
   const keys = isRecord(first) ? Object.keys(first) : [];

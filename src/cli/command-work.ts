@@ -124,9 +124,9 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
   // Cache the node of each service, because an import makes a call for each row.
   const found = new Map<BuiltInService, Promise<CommandCallOptions>>();
   const locate = (service: BuiltInService): Promise<CommandCallOptions> => {
-    const place = found.get(service) ?? findService(service);
-    found.set(service, place);
-    return place;
+    const target = found.get(service) ?? findService(service);
+    found.set(service, target);
+    return target;
   };
   return {
     ...work,
@@ -136,11 +136,11 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
     require: locate,
     ask: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
       const { service, name } = wire;
-      const usual = await locate(service);
-      const able = await wire.findAble?.(input, () => guest.instances(service.name));
-      const node = able?.find((one) => one === usual.node) ?? able?.[0];
-      const place = node === undefined ? usual : { node };
-      return guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...place, ...options });
+      const defaultTarget = await locate(service);
+      const capable = await wire.findAble?.(input, () => guest.instances(service.name));
+      const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
+      const target = node === undefined ? defaultTarget : { node };
+      return guest.invoke(service.name, name, input, { timeoutMs: work.timeoutMs, ...target, ...options });
     },
     async *follow({ service, name }: Wire, input: unknown) {
       yield* guest.invokeStream(service.name, name, input, await locate(service));

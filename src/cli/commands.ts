@@ -89,14 +89,14 @@ export async function buildCommands(context: CommandContext, isNode = false): Pr
     .addHelpText('after', examples)
     .addHelpText('afterAll', exitCodeHelp);
   addNodeCommand(program, terminal);
-  if (!isNode) (await (adding ??= loadAdding()))(program, context);
+  if (!isNode) (await (loadedCommands ??= loadCommandAdder()))(program, context);
   return program;
 }
 
 /** Caches the declared commands, for a process that runs many commands. */
-let adding: ReturnType<typeof loadAdding> | undefined;
+let loadedCommands: ReturnType<typeof loadCommandAdder> | undefined;
 
-async function loadAdding(): Promise<(program: Command, context: CommandContext) => void> {
+async function loadCommandAdder(): Promise<(program: Command, context: CommandContext) => void> {
   const { addCommands, loadCommands } = await import('./add-commands.js');
   const entries = await loadCommands();
   return (program, context) => addCommands(program, entries, context);

@@ -40,7 +40,7 @@ export function readConfigFile(
     }
   }
   const { value, typed } = document.values((name) => files.get(name));
-  const how = {
+  const readOptions = {
     from: 'file',
     withoutDefaults: true,
     hidesTexts: true,
@@ -53,17 +53,17 @@ export function readConfigFile(
   if (!isRecord(value)) {
     throw refusal(file, [{ ...document.placeOf([]), message: 'expected keys and values such as "name: gateway"' }]);
   }
-  const kept = Object.entries(value).filter(
-    ([key]) => !replaced.has(findField(configFileFields.shape, key, how)?.name ?? ''),
+  const entries = Object.entries(value).filter(
+    ([key]) => !replaced.has(findField(configFileFields.shape, key, readOptions)?.name ?? ''),
   );
   try {
-    return read(configFileFields, Object.fromEntries(kept), {
-      ...how,
+    return read(configFileFields, Object.fromEntries(entries), {
+      ...readOptions,
       warn: (line) => warn(`config file ${file}: ${line}`),
     });
   } catch (cause) {
-    const faults = document.locate(cause);
-    throw faults === undefined ? cause : refusal(file, faults, cause);
+    const errors = document.locate(cause);
+    throw errors === undefined ? cause : refusal(file, errors, cause);
   }
 }
 
@@ -81,8 +81,8 @@ function openFile(file: string): YamlDocument | undefined {
     ]);
   }
   const documents = [...parseYaml(content.text)];
-  const [fault] = documents.flatMap((document) => document.findError() ?? []);
-  if (fault !== undefined) throw refusal(file, [fault]);
+  const [syntaxError] = documents.flatMap((document) => document.findError() ?? []);
+  if (syntaxError !== undefined) throw refusal(file, [syntaxError]);
   const [first, second] = documents.filter(({ isEmpty }) => !isEmpty);
   if (second === undefined) return first;
   throw refusal(file, [
@@ -96,7 +96,7 @@ function readText(path: string): string {
   throw new Error(`the file ${path} is not UTF-8 text`);
 }
 
-function refusal(file: string, faults: readonly LocatedError[], cause?: unknown): ClusterError {
-  const lines = faults.map(({ line, column, message }) => `config file ${file}:${line}:${column}: ${message}`);
-  return new ClusterError('invalid-options', lines.join('\n'), { cause, details: faults });
+function refusal(file: string, errors: readonly LocatedError[], cause?: unknown): ClusterError {
+  const lines = errors.map(({ line, column, message }) => `config file ${file}:${line}:${column}: ${message}`);
+  return new ClusterError('invalid-options', lines.join('\n'), { cause, details: errors });
 }

@@ -103,11 +103,11 @@ async function* checkCluster(
   if (login === undefined || seeds.length > 0) {
     yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
   }
-  if (login !== undefined) yield* await askConsole(login, terminal);
+  if (login !== undefined) yield* await fetchConsoleFindings(login, terminal);
 }
 
 /** Fetches the findings of the console's node about its machine and its cluster. */
-async function askConsole(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
+async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
   try {
     const client = openClient(login, terminal);
     const findings = await client.request<Finding[]>('doctor', undefined, 10_000);

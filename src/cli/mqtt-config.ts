@@ -55,18 +55,18 @@ function replaceListeners(urls: readonly string[], { from, written, warn }: Mqtt
     .flat()
     .map((one): MqttListener => (typeof one === 'string' ? { url: one } : one));
   const start = `${from} replaces mqttBroker.listen, so the node ignores`;
-  for (const { url, proxyProtocol: _kept, ...others } of listeners) {
+  for (const { url, proxyProtocol: _inherited, ...others } of listeners) {
     const ignored = Object.keys(others).join(', ');
-    if (!urls.some((one) => isSamePlace(one, url))) warn(`${start} the listener ${url}: give only one of the two`);
+    if (!urls.some((one) => isSameAddress(one, url))) warn(`${start} the listener ${url}: give only one of the two`);
     else if (ignored !== '') warn(`${start} ${ignored} of the listener ${url}: give only one of the two`);
   }
   return urls.map((url) => {
-    const proxyProtocol = listeners.find((one) => isSamePlace(one.url, url))?.proxyProtocol;
+    const proxyProtocol = listeners.find((one) => isSameAddress(one.url, url))?.proxyProtocol;
     return proxyProtocol === undefined ? url : { url, proxyProtocol };
   });
 }
 
-function isSamePlace(url: string, other: string): boolean {
+function isSameAddress(url: string, other: string): boolean {
   return isDeepStrictEqual(findListenerAddress(url), findListenerAddress(other));
 }
 

@@ -35,7 +35,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
     return supervise(config.processes, options, terminal.signal);
   }
   const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
-  const say: Say = (kind, fields) => {
+  const say: PrintStatus = (kind, fields) => {
     const time = timeToText(terminal.clock.wallMs());
     // A plain line has no timestamp, because scripts read its first and last word.
     const text = `${kind} ${describe(fields)}`;
@@ -53,7 +53,7 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
 }
 
 /** Reloads the watched files on SIGHUP, which the hooks of certbot and logrotate send. */
-function reloadAtSignal(terminal: Terminal, logger: Logger, say: Say): void {
+function reloadAtSignal(terminal: Terminal, logger: Logger, say: PrintStatus): void {
   terminal.onReload?.(() => {
     logger.info('SIGHUP reads certificates, passwords and ACL files; the config file needs a restart', {
       requested: true,
@@ -72,7 +72,7 @@ interface NodeRun {
   readonly config: NodeConfig;
   readonly terminal: Terminal;
   readonly extensions: NodeExtensions;
-  readonly say: Say;
+  readonly say: PrintStatus;
 }
 
 async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
@@ -107,7 +107,7 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
 }
 
 /** Prints a status event on standard output. */
-type Say = (kind: string, fields: Readonly<Record<string, unknown>>) => void;
+type PrintStatus = (kind: string, fields: Readonly<Record<string, unknown>>) => void;
 
 /** Starts the node. Resolves with false when the command is interrupted first. */
 async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolean> {
@@ -126,7 +126,7 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
 async function startModules(
   node: ClusterNode,
   { rules: files, http, mqtt, node: options }: NodeConfig,
-  { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
+  { extensions, say }: { readonly extensions: NodeExtensions; readonly say: PrintStatus },
 ): Promise<void> {
   // Keep the node unready until the broker listens. A failure needs no cleanup, because it ends the command.
   const onOpen = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
@@ -171,7 +171,7 @@ async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<
  * Prints every change of the membership. Resolves when the node has stopped by itself, for example because another node
  * took its name.
  */
-function watchMembers(node: ClusterNode, say: Say): Promise<'replaced'> {
+function watchMembers(node: ClusterNode, say: PrintStatus): Promise<'replaced'> {
   return new Promise((resolve) => {
     node.members$.subscribe({
       next: (event) => {

@@ -55,11 +55,11 @@ export function checkNodeConfig(config: string): NodeConfig {
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
   resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
-  const lacks = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
+  const missing = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
   if (node.edge !== undefined && node.data === undefined) {
-    lacks.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
+    missing.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
   }
-  return { ...resolved, warnings: [...warnings, ...lacks] };
+  return { ...resolved, warnings: [...warnings, ...missing] };
 }
 
 function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
@@ -78,8 +78,8 @@ function resolveConfig(flags: Flags, env: Variables, variables: Variables | unde
   }
   const given = merge(written, [...readShortKeys(written, config), ...outer]);
   // A check assumes that an edge has its key, because the key often comes from a variable of the node.
-  const lacksKey = variables === undefined && readField(given['edge'], 'key') === undefined;
-  const values = lacksKey ? withValue(given, ['edge', 'key'], standIn) : given;
+  const isKeyMissing = variables === undefined && readField(given['edge'], 'key') === undefined;
+  const values = isKeyMissing ? withValue(given, ['edge', 'key'], standIn) : given;
   const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
   const node = toNodeOptions(values, command, switches);
   const from = outer.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;
@@ -200,9 +200,9 @@ function findEdge(edge: unknown, isEdge: boolean): unknown {
 
 /** Merges the registry flags into the file's registry options. `--registry` replaces only the voters. */
 function findRegistry(written: unknown, { voters, acceptDamage }: Resolved<typeof flagFields>): unknown {
-  const damage = acceptDamage === true ? { acceptDamage } : undefined;
-  if (voters === false || (voters === undefined && !isRecord(written))) return damage;
-  return { ...(isRecord(written) ? written : {}), ...withoutUndefined({ voters }), ...damage };
+  const recovery = acceptDamage === true ? { acceptDamage } : undefined;
+  if (voters === false || (voters === undefined && !isRecord(written))) return recovery;
+  return { ...(isRecord(written) ? written : {}), ...withoutUndefined({ voters }), ...recovery };
 }
 
 function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptions | undefined {

@@ -34,7 +34,7 @@ export function createProcessTerminal(command = ''): Terminal {
   process.on('SIGHUP', () => {
     if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
-  const isWatched = process.stdout.isTTY || process.stderr.isTTY;
+  const hasTty = process.stdout.isTTY || process.stderr.isTTY;
   // A process whose `scalebus dev` was killed loses its outputs, and shuts down gracefully because its channel closes.
   if (servingCommands.has(command) || isDevChild()) dropOutputErrors();
   else {
@@ -61,23 +61,23 @@ export function createProcessTerminal(command = ''): Terminal {
     },
     readSecret: async (prompt, kind) =>
       (await import('./login/read-secret.js')).readSecret(prompt, kind === 'new', stop),
-    confirm: hasPerson() ? (question, timeoutMs) => confirm(question, timeoutMs, abort.signal) : undefined,
+    confirm: isInteractive() ? (question, timeoutMs) => confirm(question, timeoutMs, abort.signal) : undefined,
     signal: abort.signal,
-    onReload: isWatched ? undefined : (reload) => void process.on('SIGHUP', reload),
+    onReload: hasTty ? undefined : (reload) => void process.on('SIGHUP', reload),
     env: process.env,
     clock: new NodeClock(),
   };
 }
 
 /** True if a person can respond to a prompt. Some CI systems give their scripts a terminal, so `CI` is checked too. */
-function hasPerson(): boolean {
+function isInteractive(): boolean {
   return [0, 1, 2].every((descriptor) => isatty(descriptor)) && (process.env['CI'] ?? '') === '';
 }
 
 async function confirm(question: string, timeoutMs: number, signal: AbortSignal): Promise<boolean | undefined> {
-  const { askYesOrNo, isInForeground } = await import('./ask-yes-or-no.js');
+  const { promptYesOrNo, isInForeground } = await import('./ask-yes-or-no.js');
   const options = { input: process.stdin, output: process.stderr, terminal: isInForeground(), signal };
-  return askYesOrNo(question, timeoutMs, new NodeClock(), options);
+  return promptYesOrNo(question, timeoutMs, new NodeClock(), options);
 }
 
 /**

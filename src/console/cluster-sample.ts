@@ -44,13 +44,13 @@ export interface ClusterSampleData {
  * The latest stats query to one node. While it is running, `result` is that of the previous query, unless that is
  * stale.
  */
-interface Question {
+interface NodePoll {
   readonly at: MonotonicMs;
   running: Promise<void> | undefined;
   result: Pick<SampledNode, 'stats' | 'differences' | 'error'>;
 }
 
-const answerMs = 1000;
+const queryTimeoutMs = 1000;
 /** Maximum time that a sample waits for responses. A slower node is shown with its previous result. */
 const waitMs = 100;
 const staleMs = 10_000;
@@ -75,7 +75,7 @@ const metrics = [
 export class ClusterSample {
   readonly #node: ConsoleNode;
   readonly #clock: Clock;
-  #questions = new Map<string, Question>();
+  #polls = new Map<string, NodePoll>();
   #gone: readonly GoneNode[] = [];
 
   constructor(node: ConsoleNode, clock: Clock) {
@@ -85,7 +85,7 @@ export class ClusterSample {
 
   /** Interval between two queries to a node: about one second, rising to about four with 200 nodes. */
   get periodMs(): number {
-    return Math.min(800 + 15 * this.#questions.size, 3800);
+    return Math.min(800 + 15 * this.#polls.size, 3800);
   }
 
   /** Remembers a member that was removed. */
@@ -97,40 +97,40 @@ export class ClusterSample {
   async read(): Promise<ClusterSampleData> {
     const members = this.#node.members().toSorted((left, right) => (left.name < right.name ? -1 : 1));
     const seen = new Map(members.map(({ name, status }) => [name, status]));
-    const questions = new Map(members.map(({ name }) => [name, this.#askIfDue(name, seen)]));
-    this.#questions = questions;
-    await endsInTime(this.#clock, waitMs, Promise.all([...questions.values()].flatMap(({ running }) => running ?? [])));
+    const polls = new Map(members.map(({ name }) => [name, this.#pollIfDue(name, seen)]));
+    this.#polls = polls;
+    await endsInTime(this.#clock, waitMs, Promise.all([...polls.values()].flatMap(({ running }) => running ?? [])));
     const instances = this.#node.rpc.instances(nodeServiceName);
     const atMs = this.#clock.wallMs();
     return {
       by: this.#node.name,
       atMs,
       nodes: withVersions<SampledNode>(members, instances).map(({ name, address, status, version, commit }) =>
-        Object.assign({ name, address, status }, withoutUndefined({ version, commit }), questions.get(name)?.result),
+        Object.assign({ name, address, status }, withoutUndefined({ version, commit }), polls.get(name)?.result),
       ),
       gone: this.#gone.filter((one) => !seen.has(one.name) && atMs - one.atMs < goneMs),
     };
   }
 
-  #askIfDue(name: string, seen: ReadonlyMap<string, string>): Question {
+  #pollIfDue(name: string, seen: ReadonlyMap<string, string>): NodePoll {
     const now = this.#clock.now();
-    const last = this.#questions.get(name);
+    const last = this.#polls.get(name);
     if (last !== undefined && (last.running !== undefined || now - last.at < this.periodMs)) return last;
-    const question: Question = {
+    const poll: NodePoll = {
       at: now,
       running: undefined,
       result: last !== undefined && now - last.at < staleMs ? last.result : {},
     };
-    question.running = this.#ask(name, seen, question);
-    return question;
+    poll.running = this.#fetchStats(name, seen, poll);
+    return poll;
   }
 
-  async #ask(node: string, seen: ReadonlyMap<string, string>, question: Question): Promise<void> {
+  async #fetchStats(node: string, seen: ReadonlyMap<string, string>, poll: NodePoll): Promise<void> {
     const isSmall = seen.size <= smallClusterMax;
     const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
-      const stats = await callWire(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: answerMs });
-      question.result = {
+      const stats = await callWire(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: queryTimeoutMs });
+      poll.result = {
         stats: {
           ...stats,
           members: isSmall ? stats.members : [],
@@ -139,9 +139,9 @@ export class ClusterSample {
         differences: compareMembers(stats.members, seen).slice(0, smallClusterMax),
       };
     } catch (error) {
-      question.result = { error: withoutCode(errorText(error)) };
+      poll.result = { error: withoutCode(errorText(error)) };
     }
-    question.running = undefined;
+    poll.running = undefined;
   }
 }
 

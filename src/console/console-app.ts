@@ -20,22 +20,22 @@ import { findNamedPermission, type Operation } from '../host/operations/operatio
 import type { OperationRequest } from '../host/operations/operation-request.js';
 import { changePassword, type PasswordParts, requireOwnPassword } from './access/change-password.js';
 import { Caller } from '../node/logins/caller.js';
-import { answerPreflight, findCorsOrigin } from './access/cors.js';
+import { handlePreflight, findCorsOrigin } from './access/cors.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
-import { sessionAnswers } from './access/session-answers.js';
+import { sessionHandlers } from './access/session-answers.js';
 import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
-import { errorToAnswer, jsonAnswer, longJsonAnswer, refusal, textAnswer } from './error-answer.js';
+import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-answer.js';
 import {
-  type Answer,
+  type ConsoleResponse,
   bodyBytesMax,
   type ConsoleRequest,
-  type LiveAnswer,
+  type LiveResponse,
   type PendingBody,
-  type PlainAnswer,
+  type PlainResponse,
   readHeader,
 } from './http-message.js';
-import { pageAnswer, type ReadPage } from './page-answer.js';
+import { pageResponse, type ReadPage } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { KeyLimit } from '../base/time/rate-limit.js';
 import { SliceQueue } from '../base/time/slices.js';
@@ -74,7 +74,7 @@ export interface ConsoleParts extends GuardParts {
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
 
 /** The query parameters that every endpoint accepts for its calls to other nodes. */
-const everyQuery = { timeoutMs: duration({ max: waitMaxMs }) };
+const commonQuery = { timeoutMs: duration({ max: waitMaxMs }) };
 /** Maximum body size for a client that has not logged in. */
 const loginBytesMax = 16 * 1024;
 /** Interval at which the login of a live viewer is checked again, in case it has ended without a notification. */
@@ -131,33 +131,33 @@ export class ConsoleApp {
    * Handles a request. Never rejects. If `pending` is given, the body is read from it, and only when the request needs
    * it.
    */
-  async respond(request: ConsoleRequest, pending?: PendingBody): Promise<Answer> {
+  async respond(request: ConsoleRequest, pending?: PendingBody): Promise<ConsoleResponse> {
     const { logger, metrics } = this.#parts;
-    const answer = await this.#answer(request, pending).catch((error: unknown) => {
-      const failed = errorToAnswer(error);
+    const response = await this.#dispatch(request, pending).catch((error: unknown) => {
+      const failed = errorToResponse(error);
       if (failed.status === 500 && !request.gone.cancelled) {
         logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
       }
       return failed;
     });
-    const status = String('run' in answer ? 200 : answer.status);
+    const status = String('run' in response ? 200 : response.status);
     consoleMetrics.requests.in(metrics, { status }).add();
-    return answer;
+    return response;
   }
 
-  async #answer(request: ConsoleRequest, pending: PendingBody | undefined): Promise<Answer> {
+  async #dispatch(request: ConsoleRequest, pending: PendingBody | undefined): Promise<ConsoleResponse> {
     const { node, page, corsOrigins } = this.#parts;
     const { method, path } = request;
     // Probes skip all checks: they use the IP address of a container, and have no password.
-    if (path === '/livez') return textAnswer('ok');
+    if (path === '/livez') return textResponse('ok');
     if (path === '/readyz') return readiness(node);
-    if (!isAnswered(node, path)) throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
+    if (!isServed(node, path)) throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
     const refused = this.guard.checkSource(request) ?? checkType(request);
     if (refused !== undefined) return refused;
-    const preflight = findCorsOrigin(request, corsOrigins) === undefined ? undefined : answerPreflight(request);
+    const preflight = findCorsOrigin(request, corsOrigins) === undefined ? undefined : handlePreflight(request);
     if (preflight !== undefined) return preflight;
-    if (path !== '/metrics' && !path.startsWith('/api/')) return pageAnswer(await page(), request);
-    const withoutLogin = sessionAnswers.get(`${method} ${path}`);
+    if (path !== '/metrics' && !path.startsWith('/api/')) return pageResponse(await page(), request);
+    const withoutLogin = sessionHandlers.get(`${method} ${path}`);
     if (withoutLogin !== undefined) {
       const parts = { ...this.#parts, guard: this.guard };
       return withBody(request, pending, loginBytesMax, (whole) => withoutLogin(parts, whole));
@@ -165,7 +165,7 @@ export class ConsoleApp {
     const caller = await this.guard.admit(request);
     if (!(caller instanceof Caller)) return caller;
     pending?.onLogin();
-    if (path !== '/metrics') return this.#answerWithBody(request, pending, caller);
+    if (path !== '/metrics') return this.#respondWithBody(request, pending, caller);
     caller.require('view', 'metrics');
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.readMetrics() };
   }
@@ -173,23 +173,23 @@ export class ConsoleApp {
   /**
    * Reads the body, and authenticates again if the login may have changed. The client controls how long its body takes.
    */
-  #answerWithBody(request: ConsoleRequest, pending: PendingBody | undefined, first: Caller): Promise<Answer> {
+  #respondWithBody(request: ConsoleRequest, pending: PendingBody | undefined, first: Caller): Promise<ConsoleResponse> {
     const { clock } = this.#parts;
     const { principal } = first;
     const dueAt = after(clock.now(), this.#parts.recheckMs);
     return withBody(request, pending, bodyBytesMax, async (whole) => {
       const isCurrent = first.principal === principal && clock.now() < dueAt;
       const caller = isCurrent ? first : await this.guard.admit(request);
-      return caller instanceof Caller ? this.#answerApi(whole, caller) : caller;
+      return caller instanceof Caller ? this.#respondToApi(whole, caller) : caller;
     });
   }
 
-  async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {
+  async #respondToApi(request: ConsoleRequest, caller: Caller): Promise<ConsoleResponse> {
     const { node, routes, schemas } = this.#parts;
     const { method, path } = request;
     if (path === '/api/openapi.json') {
       const { describeRoutes } = await import('./open-api.js');
-      return jsonAnswer(describeRoutes(routes, describeServices(node, await schemas.read(), caller)));
+      return jsonResponse(describeRoutes(routes, describeServices(node, await schemas.read(), caller)));
     }
     const found = findRoute(routes, method, path);
     if ('methods' in found) {
@@ -201,7 +201,7 @@ export class ConsoleApp {
   }
 
   /** Runs a route, and charges the body to the login from before it is parsed until the response has ended. */
-  async #runCounted(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+  async #runCounted(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<ConsoleResponse> {
     const { usage } = this.#parts;
     const counted = { isTraffic: false };
     const countAsTraffic = (): void => {
@@ -220,13 +220,13 @@ export class ConsoleApp {
     };
     try {
       hold(findJsonHeapBytes(request.body));
-      const answer = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
-      if (!('run' in answer)) return answer;
+      const response = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
+      if (!('run' in response)) return response;
       // Only the connection quota can refuse here, because an operator must be able to watch a node whose heap is full.
       if (counted.isTraffic && caller.principal.quotas.connectionsMax !== undefined) {
         throwRefusal(usage.findRefusal(caller.principal, 'connections'));
       }
-      const live = this.#whileAdmitted(answer, request, caller);
+      const live = this.#whileAdmitted(response, request, caller);
       // A live response retains its input. Release it when the client disconnects, because the response may never run.
       if (close !== undefined) request.gone.listen(close);
       close = undefined;
@@ -239,9 +239,9 @@ export class ConsoleApp {
   /**
    * Applies fair scheduling to a tenant's publish, as for its other clients. Its administrative requests do not wait.
    */
-  #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
+  #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
     const { tenant } = caller;
-    const run = (): Promise<Answer> => this.#runInTurn(found, request, caller);
+    const run = (): Promise<ConsoleResponse> => this.#runInTurn(found, request, caller);
     if (tenant === undefined || found.route.operation.http !== 'POST /api/publish') return run();
     return Promise.resolve(tenantTurnsOf(this.#parts.clock).admit(tenant, run));
   }
@@ -250,32 +250,32 @@ export class ConsoleApp {
    * Runs a request within the budget of the current turn, or later. A waiting request holds its connection, so the
    * limits of the port bound the queue.
    */
-  #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
-    const run = (): Promise<Answer> => this.#run(found, request, caller);
+  #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
+    const run = (): Promise<ConsoleResponse> => this.#run(found, request, caller);
     if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
     const cost = requestBytes + request.body.length;
     return this.#budget.take(cost) ? run() : this.#budget.runLater(cost, run);
   }
 
-  async #run({ route, path }: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
+  async #run({ route, path }: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
     const { operation, query, body } = route;
     const { right, audit } = operation;
-    if (operation.hasStrictQuery === true) checkQuery({ ...query, ...everyQuery }, request);
-    else refuseMisplaced({ ...query, ...everyQuery }, body, request);
+    if (operation.hasStrictQuery === true) checkQuery({ ...query, ...commonQuery }, request);
+    else refuseMisplaced({ ...query, ...commonQuery }, body, request);
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
-    let answer: unknown;
+    let response: unknown;
     try {
       requireOwnPassword(caller, operation.http);
       operation.admit(input, caller);
-      answer = await operation.answer(input, this.#createRequest(request, caller));
-      return answer instanceof Live ? answer : await longJsonAnswer(this.#parts.clock, answer);
+      response = await operation.answer(input, this.#createRequest(request, caller));
+      return response instanceof Live ? response : await longJsonResponse(this.#parts.clock, response);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;
     } finally {
       if (audit !== undefined) {
-        const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
+        const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, response) };
         // Log common requests separately, so that producers cannot push the entries of administrators out of the audit
         // log.
         const isCommon = right === undefined || findNamedPermission(operation, caller) !== undefined;
@@ -298,7 +298,7 @@ export class ConsoleApp {
     const { clock, api, sample, fleet, schemas, tokens, operations, audit } = this.#parts;
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
-    const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
+    const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(commonQuery, request) });
     const trace = findTrace(request.headers);
     return {
       node,
@@ -326,7 +326,7 @@ export class ConsoleApp {
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),
       hold: request.hold,
       countAsTraffic: request.countAsTraffic,
-      holdItems: (kept) => this.#parts.usage.holdItems(caller.principal, kept),
+      holdItems: (retention) => this.#parts.usage.holdItems(caller.principal, retention),
       usage: this.#parts.usage,
     };
   }
@@ -345,7 +345,7 @@ export class ConsoleApp {
    * Wraps a live response so that it ends after a logout or a password change. The status has already been sent, so an
    * error becomes the event `failed`.
    */
-  #whileAdmitted({ run, hasOwnLimit = false }: LiveAnswer, request: ConsoleRequest, caller: Caller): LiveAnswer {
+  #whileAdmitted({ run, hasOwnLimit = false }: LiveResponse, request: ConsoleRequest, caller: Caller): LiveResponse {
     if (!hasOwnLimit) this.#checkViewers(caller);
     const { clock, usage } = this.#parts;
     return {
@@ -383,32 +383,34 @@ async function withBody(
   request: ConsoleRequest,
   pending: PendingBody | undefined,
   bytesMax: number,
-  answer: (whole: ConsoleRequest) => Promise<Answer>,
-): Promise<Answer> {
-  if (pending === undefined) return answer(request);
+  response: (whole: ConsoleRequest) => Promise<ConsoleResponse>,
+): Promise<ConsoleResponse> {
+  if (pending === undefined) return response(request);
   const body = await pending.read(bytesMax);
   if (request.gone.cancelled) throw new ClusterError('cancelled', 'the client has gone', { ran: false });
-  return body === undefined ? refusal(413, `the body is larger than ${bytesMax} bytes`) : answer({ ...request, body });
+  return body === undefined
+    ? refusal(413, `the body is larger than ${bytesMax} bytes`)
+    : response({ ...request, body });
 }
 
 /**
  * True if the node serves this path in its current state. A stopping node still accepts `settle`, because it waits for
  * the tasks of its workers.
  */
-function isAnswered({ state }: ConsoleNode, path: string): boolean {
+function isServed({ state }: ConsoleNode, path: string): boolean {
   return state === 'running' || (state === 'stopping' && path === '/api/work/settle');
 }
 
-function readiness(node: ConsoleNode): PlainAnswer {
+function readiness(node: ConsoleNode): PlainResponse {
   const found = readinessOf(node);
-  return found.isReady ? textAnswer('ok') : textAnswer(found.reason, 503);
+  return found.isReady ? textResponse('ok') : textResponse(found.reason, 503);
 }
 
 /**
  * Refuses a POST that is not JSON, as a CSRF defence. Browsers send JSON cross-site only after a preflight, which this
  * server grants only to `corsOrigins`.
  */
-function checkType(request: ConsoleRequest): PlainAnswer | undefined {
+function checkType(request: ConsoleRequest): PlainResponse | undefined {
   const type = readHeader(request, 'content-type')?.split(';')[0]?.trim().toLowerCase();
   if (request.method !== 'POST' || type === 'application/json') return undefined;
   return refusal(415, 'send the header content-type: application/json');

@@ -92,6 +92,6 @@ export function hasLogin(
     options.accounts ??
     [...names]
       .map((name) => access.rightsOf(name))
-      .some((rights) => consolePermissions.some((right) => (rights[right] ?? []).length > 0))
+      .some((permissions) => consolePermissions.some((permission) => (permissions[permission] ?? []).length > 0))
   );
 }

@@ -26,7 +26,7 @@ export interface NodeConsole {
 }
 
 /** Time that running requests get to finish when the console stops. */
-const lastAnswersMs = 2000;
+const stopGraceMs = 2000;
 
 /**
  * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
@@ -54,7 +54,7 @@ class ConsoleOnNode implements NodeConsole {
     this.#options = options;
     // A stopping node ends only the live responses. The server closes afterwards, so that probes get responses until
     // the node has stopped.
-    const forgetModule = node.parts.onStop('console', () => this.#endLiveAnswers());
+    const forgetModule = node.parts.onStop('console', () => this.#endLiveResponses());
     const end = node.members$.subscribe({ complete: () => void this.stop() });
     this.#forget = () => {
       forgetModule();
@@ -119,7 +119,7 @@ class ConsoleOnNode implements NodeConsole {
     this.#server = server;
   }
 
-  async #endLiveAnswers(): Promise<void> {
+  async #endLiveResponses(): Promise<void> {
     // If the start failed, its caller already has the error.
     const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);
     if (loaded.status === 'fulfilled') loaded.value?.stop();
@@ -127,12 +127,12 @@ class ConsoleOnNode implements NodeConsole {
 
   async #stop(): Promise<void> {
     this.#forget();
-    await this.#endLiveAnswers();
+    await this.#endLiveResponses();
     const server = this.#server;
     if (server === undefined) return;
     const { clock } = this.#node.parts;
     // Browsers open connections in advance, which never count as idle, so close all connections after the grace period.
-    const cancel = clock.setTimer(after(clock.now(), this.#node.state === 'stopped' ? 0 : lastAnswersMs), () =>
+    const cancel = clock.setTimer(after(clock.now(), this.#node.state === 'stopped' ? 0 : stopGraceMs), () =>
       server.closeAllConnections(),
     );
     await new Promise<void>((resolve) => {

@@ -6,7 +6,7 @@ import { findPageJson } from '../host/operations/paging.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
 import { writeResponseToSend } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
-import type { PlainAnswer } from './http-message.js';
+import type { PlainResponse } from './http-message.js';
 
 /** The HTTP status of each error code. Codes that are not listed are server errors (500). */
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
@@ -33,34 +33,34 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 };
 
 /** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
-export function errorToAnswer(error: unknown): PlainAnswer {
+export function errorToResponse(error: unknown): PlainResponse {
   const body = errorToBody(error);
-  return jsonAnswer({ error: body }, statuses[body.code] ?? 500);
+  return jsonResponse({ error: body }, statuses[body.code] ?? 500);
 }
 
-export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
-  return bodyToAnswer(`${toJson(value)}\n`, status);
+export function jsonResponse(value: unknown, status = 200): PlainResponse {
+  return bodyToResponse(`${toJson(value)}\n`, status);
 }
 
 /** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
-export async function longJsonAnswer(clock: Clock, value: unknown): Promise<PlainAnswer> {
+export async function longJsonResponse(clock: Clock, value: unknown): Promise<PlainResponse> {
   const page = findPageJson(value);
-  if (page === undefined) return bodyToAnswer(await writeResponseToSend(clock, value, ['', '\n']), 200);
-  return bodyToAnswer(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
+  if (page === undefined) return bodyToResponse(await writeResponseToSend(clock, value, ['', '\n']), 200);
+  return bodyToResponse(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
 }
 
-function bodyToAnswer(body: string | Uint8Array, status: number): PlainAnswer {
+function bodyToResponse(body: string | Uint8Array, status: number): PlainResponse {
   return { status, type: 'application/json; charset=utf-8', body };
 }
 
 /** Creates a plain text response, for people and probes. */
-export function textAnswer(text: string, status = 200): PlainAnswer {
+export function textResponse(text: string, status = 200): PlainResponse {
   return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` };
 }
 
 /** Creates the response for an HTTP-level error, in the same form as all other errors. */
-export function refusal(status: 401 | 403 | 404 | 405 | 413 | 415 | 503, message: string): PlainAnswer {
-  return jsonAnswer({ error: { code: refusalCodes[status] ?? 'invalid-options', message } }, status);
+export function refusal(status: 401 | 403 | 404 | 405 | 413 | 415 | 503, message: string): PlainResponse {
+  return jsonResponse({ error: { code: refusalCodes[status] ?? 'invalid-options', message } }, status);
 }
 
 const refusalCodes: Readonly<Record<number, ErrorCode>> = {

@@ -6,7 +6,7 @@ import type { Logger } from '../base/logger.js';
 import { every } from '../base/time/every.js';
 import type { ConsoleApp, ConsoleParts } from './console-app.js';
 import { refusal } from './error-answer.js';
-import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
+import type { ConsoleRequest, LiveResponse, PlainResponse } from './http-message.js';
 import { emptyBytes } from '../base/bytes.js';
 import type { ConsolePort } from './access/console-port.js';
 import { findCorsOrigin, originToHeaders } from './access/cors.js';
@@ -27,7 +27,7 @@ const clientGone = 'the client has gone';
  * Security headers of every response. The page loads nothing from other sites, and no other site may show it in a
  * frame.
  */
-const safety: Readonly<Record<string, string>> = {
+const securityHeaders: Readonly<Record<string, string>> = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; " +
     "form-action 'none'; frame-ancestors 'none'",
@@ -52,7 +52,7 @@ export class HttpListener {
   readonly #closings = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
   /** The live responses that have their own limit, and do not count against `viewersMax`. */
-  readonly #others = new Set<ServerResponse>();
+  readonly #selfLimited = new Set<ServerResponse>();
 
   constructor(
     app: ConsoleApp,
@@ -71,14 +71,14 @@ export class HttpListener {
   readonly handle: RequestListener = (request, response) => {
     this.#handle(request, response).catch((error: unknown) => {
       this.#logger.warn('an HTTP request could not be answered', { error });
-      if (!response.headersSent) response.writeHead(500, safety);
+      if (!response.headersSent) response.writeHead(500, securityHeaders);
       response.end();
     });
   };
 
   /** Ends the live responses, which would never end by themselves. */
   stop(): void {
-    for (const response of [...this.#viewers, ...this.#others]) response.end();
+    for (const response of [...this.#viewers, ...this.#selfLimited]) response.end();
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -88,33 +88,33 @@ export class HttpListener {
     // leaves.
     if (response.socket === null) gone.listen(this.#closingOf(request.socket).listen(() => gone.cancel(clientGone)));
     if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
-    const folder = findFolderWithoutSlash(request);
-    if (folder !== undefined) {
-      response.writeHead(308, { location: `./${folder}/` }).end();
+    const mountName = findMountWithoutSlash(request);
+    if (mountName !== undefined) {
+      response.writeHead(308, { location: `./${mountName}/` }).end();
       return;
     }
     const body = new RequestBody(request);
-    const asked = toRequest(request, gone, this.#port.findClient(request));
-    const origin = findCorsOrigin(asked, this.#corsOrigins);
+    const consoleRequest = toRequest(request, gone, this.#port.findClient(request));
+    const origin = findCorsOrigin(consoleRequest, this.#corsOrigins);
     if (origin !== undefined) {
       for (const [name, value] of Object.entries(originToHeaders(origin))) response.setHeader(name, value);
     }
-    const answer = await this.#app.respond(asked, {
+    const result = await this.#app.respond(consoleRequest, {
       read: (bytesMax) => body.read(bytesMax),
       onLogin: () => this.#port.onLogin(request.socket),
     });
     body.discard();
     if (gone.cancelled) return;
     if (!body.leavesConnectionUsable) response.setHeader('connection', 'close');
-    if ('run' in answer) await this.#runLive(response, answer, gone);
-    else this.#countAnswer(response, writePlain(response, answer, request.method === 'HEAD'));
+    if ('run' in result) await this.#runLive(response, result, gone);
+    else this.#countUnread(response, writePlain(response, result, request.method === 'HEAD'));
   }
 
   /**
    * Charges a body that is still buffered to the connection's reader. The files of the page are the same bytes for all
    * clients, so they count once.
    */
-  #countAnswer(response: ServerResponse, body: Uint8Array): void {
+  #countUnread(response: ServerResponse, body: Uint8Array): void {
     if (response.writableLength === 0) return;
     const reader = this.#readerOf(response.req.socket);
     response.once('close', () => reader.release(body));
@@ -147,7 +147,7 @@ export class HttpListener {
 
   async #runLive(
     response: ServerResponse,
-    { run, hasOwnLimit = false }: LiveAnswer,
+    { run, hasOwnLimit = false }: LiveResponse,
     gone: CancelSource,
   ): Promise<void> {
     if (!hasOwnLimit && this.#viewers.size >= viewersMax) {
@@ -155,7 +155,7 @@ export class HttpListener {
       return;
     }
     // `x-accel-buffering` stops nginx from buffering the events.
-    response.writeHead(200, { ...safety, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
+    response.writeHead(200, { ...securityHeaders, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
     // One connection can have several live responses, so each tracks its own unread bytes.
     const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());
@@ -168,7 +168,7 @@ export class HttpListener {
       return true;
     };
     gone.listen(every(this.#clock, heartbeatMs, () => send(heartbeat)));
-    const open = hasOwnLimit ? this.#others : this.#viewers;
+    const open = hasOwnLimit ? this.#selfLimited : this.#viewers;
     open.add(response);
     try {
       await run(send, gone);
@@ -183,7 +183,7 @@ export class HttpListener {
  * Returns the last segment of the mount path if the request omitted the final slash. Express passes `/cluster` as `/`
  * to a handler mounted there, but the page needs the slash, because it loads its files by relative URLs.
  */
-function findFolderWithoutSlash(request: IncomingMessage): string | undefined {
+function findMountWithoutSlash(request: IncomingMessage): string | undefined {
   const original: unknown = Reflect.get(request, 'originalUrl');
   return request.url === '/' && typeof original === 'string' ? /\/([\w.~%-]+)$/.exec(original)?.[1] : undefined;
 }
@@ -205,10 +205,10 @@ export function toRequest(request: IncomingMessage, gone: CancelSource, from: st
 }
 
 /** Writes a response, and returns the bytes that were sent as its body. */
-function writePlain(response: ServerResponse, answer: PlainAnswer, isHead: boolean): Uint8Array {
-  const { status, type, body, headers } = answer;
+function writePlain(response: ServerResponse, result: PlainResponse, isHead: boolean): Uint8Array {
+  const { status, type, body, headers } = result;
   const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;
-  response.writeHead(status, { ...safety, 'content-type': type, 'content-length': bytes.length, ...headers });
+  response.writeHead(status, { ...securityHeaders, 'content-type': type, 'content-length': bytes.length, ...headers });
   response.end(isHead ? undefined : bytes);
   return isHead ? emptyBytes : bytes;
 }

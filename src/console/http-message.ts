@@ -29,7 +29,7 @@ export interface PendingBody {
 export const bodyBytesMax = 1024 * 1024;
 
 /** A response with a body of known length. */
-export interface PlainAnswer {
+export interface PlainResponse {
   readonly status: number;
   readonly type: string;
   readonly body: string | Uint8Array;
@@ -37,9 +37,9 @@ export interface PlainAnswer {
 }
 
 /** A response of server-sent events, which continues until the client leaves. */
-export type LiveAnswer = Pick<Live<unknown>, 'run' | 'hasOwnLimit'>;
+export type LiveResponse = Pick<Live<unknown>, 'run' | 'hasOwnLimit'>;
 
-export type Answer = PlainAnswer | LiveAnswer;
+export type ConsoleResponse = PlainResponse | LiveResponse;
 
 /** The first value of a header. */
 export function readHeader(request: ConsoleRequest, name: string): string | undefined {

@@ -11,7 +11,7 @@ import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from '../node/logins/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
-import { WrittenValue } from './written-value.js';
+import { ValueJsonCache } from './written-value.js';
 
 /** What a viewer has requested to see. */
 export interface FeedRequest {
@@ -36,7 +36,7 @@ export interface FeedParts {
 const bytesPerSecond = 1_000_000;
 
 /** Cache with which the feeds of a node share the JSON of an event's value. */
-const findWritten = perClock(() => new WrittenValue());
+const findWritten = perClock(() => new ValueJsonCache());
 
 /** The JSON of an event before and after its value. */
 function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonAffixes {
@@ -60,7 +60,7 @@ export class LiveFeed {
   /** Size of the events encoded in the current second. */
   #bytes = 0;
   /** Dropped events that have not been reported yet. */
-  #leftOut = 0;
+  #dropped = 0;
   /** True while a large event is being encoded in slices. Later events would overtake it, so they are dropped. */
   #isWriting = false;
   #isGone = false;
@@ -92,7 +92,7 @@ export class LiveFeed {
   #take(event: BusEvent): void {
     if (!this.#request.caller.principal.allows('receive', event)) return;
     if (this.#isWriting || this.#events >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
-      this.#leftOut += 1;
+      this.#dropped += 1;
       return;
     }
     const { clock } = this.#parts;
@@ -107,7 +107,7 @@ export class LiveFeed {
     if (known === undefined && typeof json === 'string') {
       written.store(event, this, json, () => toEventEnds(atMs, event));
     }
-    if (typeof json === 'string') this.#sendEvent(this.#toWanted(json));
+    if (typeof json === 'string') this.#sendEvent(this.#toMatchingMessage(json));
     else void this.#sendLong(json);
   }
 
@@ -115,7 +115,7 @@ export class LiveFeed {
     this.#isWriting = true;
     try {
       const json = await writing;
-      const text = this.#isGone ? undefined : this.#toWanted(json);
+      const text = this.#isGone ? undefined : this.#toMatchingMessage(json);
       const bytes = text === undefined ? undefined : await finishSoon(this.#parts.clock, textToBytesInSlices(text));
       if (!this.#isGone) this.#sendEvent(bytes);
     } catch (error) {
@@ -125,7 +125,7 @@ export class LiveFeed {
   }
 
   /** Returns the message for an event, or `undefined` if it does not match the search. */
-  #toWanted(json: string): string | undefined {
+  #toMatchingMessage(json: string): string | undefined {
     const text = jsonToMessage('event', json);
     // An event that does not match was just as costly to encode, so it counts too.
     this.#bytes += text.length;
@@ -135,11 +135,11 @@ export class LiveFeed {
   #sendEvent(text: string | Uint8Array | undefined): void {
     if (text === undefined) return;
     this.#events += 1;
-    if (!this.#send(text)) this.#leftOut += 1;
+    if (!this.#send(text)) this.#dropped += 1;
   }
 
   #endSecond(): void {
-    if (this.#leftOut > 0 && this.#send(toMessage('left-out', { count: this.#leftOut }))) this.#leftOut = 0;
+    if (this.#dropped > 0 && this.#send(toMessage('left-out', { count: this.#dropped }))) this.#dropped = 0;
     this.#events = 0;
     this.#bytes = 0;
   }

@@ -65,9 +65,9 @@ export const operations = [
       const { node, caller } = request;
       if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
       request.hold(weighPatterns(topics));
-      const wanted = { topics, search, sample, eventsPerSecond: limit, caller };
+      const feedRequest = { topics, search, sample, eventsPerSecond: limit, caller };
       return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>
-        new LiveFeed({ ...request, bus: node.bus }, wanted, send).run(end),
+        new LiveFeed({ ...request, bus: node.bus }, feedRequest, send).run(end),
       );
     },
     commands: ['sub', 'tap'],

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import { TurnBudget } from '../base/time/turn-budget.js';
 import { refusal } from './error-answer.js';
-import { type ConsoleRequest, type PlainAnswer, readHeader } from './http-message.js';
+import { type ConsoleRequest, type PlainResponse, readHeader } from './http-message.js';
 
 /** A file of the web page. */
 export interface PageFile {
@@ -23,14 +23,14 @@ export type ReadPage = () => Promise<ReadonlyMap<string, PageFile>>;
  * Number of waiting requests that resume per turn after the page has loaded. The code of the first responses is still
  * cold, and the port parses further requests in the same turn.
  */
-const firstAnswersPerTurn = 8;
+const firstResponsesPerTurn = 8;
 
 /**
  * Spreads the requests that waited for the page to load, which can be thousands, over several turns. Later requests do
  * not wait for them.
  */
 export function throttlePage(clock: Clock, read: ReadPage): ReadPage {
-  const budget = new TurnBudget(clock, firstAnswersPerTurn);
+  const budget = new TurnBudget(clock, firstResponsesPerTurn);
   let isLoaded = false;
   return async () => {
     if (isLoaded) return read();
@@ -41,7 +41,7 @@ export function throttlePage(clock: Clock, read: ReadPage): ReadPage {
 }
 
 /** Responds with a file of the page. The files contain no data, so they need no login. */
-export function pageAnswer(files: ReadonlyMap<string, PageFile>, request: ConsoleRequest): PlainAnswer {
+export function pageResponse(files: ReadonlyMap<string, PageFile>, request: ConsoleRequest): PlainResponse {
   const { method, path } = request;
   if (method !== 'GET' && method !== 'HEAD') return { ...refusal(405, 'use GET'), headers: { allow: 'GET' } };
   const name = path.slice(1) || 'index.html';

@@ -124,25 +124,25 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
   yield;
   let value: unknown;
-  const pieces = { areData: true };
+  const chunks = { areData: true };
   try {
     value = yield* parseExactJsonInSlices(
       text,
       undefined,
-      (piece, depth) => void (pieces.areData &&= isData(piece, depth)),
+      (chunk, depth) => void (chunks.areData &&= isData(chunk, depth)),
     );
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }
-  if (pieces.areData) {
+  if (chunks.areData) {
     yield* prepareLongValue(value, text);
     return value;
   }
   yield;
   // Check the whole value again, because a later field with the same name may have replaced the invalid one.
-  const fault = yield* findDataErrorInSlices(value);
-  if (fault === undefined) return value;
+  const problem = yield* findDataErrorInSlices(value);
+  if (problem === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
-    details: fault,
+    details: problem,
   });
 }

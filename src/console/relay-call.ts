@@ -49,9 +49,9 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
     ? planOperation(call, input, request)
     : planCall(call, input, request);
   const place = withoutUndefined({ node: call.node, timeoutMs: call.timeoutMs });
-  const record = (result: string, answer?: unknown): void => {
+  const record = (result: string, output?: unknown): void => {
     if (audit === undefined) return;
-    const change = { action: findAction(audit, input), subject: findSubject(audit, input, answer, call.node), result };
+    const change = { action: findAction(audit, input), subject: findSubject(audit, input, output, call.node), result };
     const isCommon = audit.isFrequent === true || result === 'unauthorized';
     request.record(change, isCommon ? 'other' : 'administration');
   };
@@ -62,9 +62,9 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
   }
   try {
     // An audited change is not cancelled with its request, so that the audit log gets the result.
-    const answer = await run({ ...(audit === undefined && request.options()), ...place });
-    record('done', answer);
-    return await (encodeLater(request.clock, codec, answer) ?? codec.encode(answer));
+    const output = await run({ ...(audit === undefined && request.options()), ...place });
+    record('done', output);
+    return await (encodeLater(request.clock, codec, output) ?? codec.encode(output));
   } catch (error) {
     record(ClusterError.from(error, 'internal').code);
     throw error;
@@ -76,8 +76,8 @@ function decodeInput(text: string): unknown {
     const bytes = base64ToBytes(text);
     return codec.createDecoder(inputHeapBytesMax).decode(bytes, 0, bytes.length);
   } catch (cause) {
-    const fault = 'input is not a value of the codec in Base64, or has too many parts';
-    throw new ClusterError('invalid-value', fault, { cause, ran: false });
+    const message = 'input is not a value of the codec in Base64, or has too many parts';
+    throw new ClusterError('invalid-value', message, { cause, ran: false });
   }
 }
 

@@ -47,10 +47,10 @@ export function findRoute(
   return { methods };
 }
 
-function matchPath(wanted: readonly string[], given: readonly string[]): Record<string, string> | undefined {
-  if (wanted.length !== given.length) return undefined;
+function matchPath(pattern: readonly string[], given: readonly string[]): Record<string, string> | undefined {
+  if (pattern.length !== given.length) return undefined;
   const values: Record<string, string> = {};
-  for (const [index, part] of wanted.entries()) {
+  for (const [index, part] of pattern.entries()) {
     const text = given[index] ?? '';
     if (!part.startsWith('{')) {
       if (part !== text) return undefined;

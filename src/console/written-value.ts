@@ -4,7 +4,7 @@ import type { JsonAffixes } from '../io/codec/json-writer.js';
 /** Messages up to this length are not cached. Each subscription serializes them itself. */
 const sharedTextLength = 512;
 
-interface Written {
+interface CachedJson {
   readonly event: BusEvent;
   readonly json: string;
   /** The subscriptions that have already used `json`. */
@@ -15,8 +15,8 @@ interface Written {
  * Caches the JSON of the value that one subscription has serialized, for the other subscriptions that receive the same
  * event. The cache is cleared in a microtask.
  */
-export class WrittenValue {
-  #written: Written | undefined;
+export class ValueJsonCache {
+  #cached: CachedJson | undefined;
 
   /**
    * Caches the value's part of `text`, the JSON of a whole message. `toEnds` returns the JSON before and after the
@@ -27,8 +27,8 @@ export class WrittenValue {
     const [before, after] = toEnds();
     // The prefix does not match if the value has no JSON form, because its field is then omitted.
     if (!text.startsWith(before)) return;
-    if (this.#written === undefined) void Promise.resolve().then(() => (this.#written = undefined));
-    this.#written = { event, json: text.slice(before.length, -after.length), readers: new Set([reader]) };
+    if (this.#cached === undefined) void Promise.resolve().then(() => (this.#cached = undefined));
+    this.#cached = { event, json: text.slice(before.length, -after.length), readers: new Set([reader]) };
   }
 
   /**
@@ -36,13 +36,13 @@ export class WrittenValue {
    * means that the value was published again and may have changed.
    */
   find({ topic, value }: BusEvent, reader: object): string | undefined {
-    const written = this.#written;
-    if (written?.event.topic !== topic || written.event.value !== value) return undefined;
-    if (written.readers.has(reader)) {
-      this.#written = undefined;
+    const cached = this.#cached;
+    if (cached?.event.topic !== topic || cached.event.value !== value) return undefined;
+    if (cached.readers.has(reader)) {
+      this.#cached = undefined;
       return undefined;
     }
-    written.readers.add(reader);
-    return written.json;
+    cached.readers.add(reader);
+    return cached.json;
   }
 }

@@ -3,7 +3,7 @@ import { SimCluster } from './sim-cluster.js';
 import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
 
 /** A kind of fault that `ChaosRun.inject` injects. It is also the name of the fault's counter. */
-export type Strike = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';
+export type ChaosFault = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';
 
 /**
  * One run of a scenario with whole nodes, for one seed. It owns the cluster, injects faults, and collects the
@@ -50,7 +50,7 @@ export class ChaosRun {
    * Injects a fault into one machine. `losses` instead affects the whole network, and heals its partitions. A node that
    * is down is not killed again.
    */
-  inject(kind: Strike, name: string): void {
+  inject(kind: ChaosFault, name: string): void {
     const { cluster, random } = this;
     const { faults } = cluster.network;
     if ((kind === 'kills' || kind === 'powerFailures') && this.missing.includes(name)) return;
@@ -80,17 +80,17 @@ export class ChaosRun {
     for (const name of this.missing) await start(name);
   }
 
-  /** Calls `look` every `periodMs` until it finds no violations. Returns those that remain after `maxMs`. */
+  /** Calls `check` every `periodMs` until it finds no violations. Returns those that remain after `maxMs`. */
   async untilNoViolations(
     periodMs: number,
     maxMs: number,
-    look: () => Promise<readonly string[]>,
+    check: () => Promise<readonly string[]>,
   ): Promise<readonly string[]> {
     const { simulator } = this.cluster;
     const untilMs = simulator.now() + maxMs;
     for (;;) {
       await this.cluster.pass(periodMs);
-      const faults = await look();
+      const faults = await check();
       if (faults.length === 0 || simulator.now() >= untilMs) return faults;
     }
   }

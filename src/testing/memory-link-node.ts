@@ -77,25 +77,25 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
     };
   }
 
-  exchange(request: ExchangeRequest, done: (answer: Uint8Array | undefined) => void): void {
+  exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
     let open = true;
-    const finish = (answer: Uint8Array | undefined): void => {
+    const finish = (response: Uint8Array | undefined): void => {
       if (!open) return;
       open = false;
-      done(answer);
+      done(response);
     };
     this.#clock.setTimer(after(this.#clock.now(), request.timeoutMs), () => finish(undefined));
     const target = this.#hub.findByAddress(request.address);
-    const wanted = request.name === undefined || request.name === target?.name;
-    if (target === undefined || !wanted) {
+    const isExpectedNode = request.name === undefined || request.name === target?.name;
+    if (target === undefined || !isExpectedNode) {
       this.#clock.afterTurn(() => finish(undefined));
       return;
     }
     const link = this.findMemoryLink(target.name) ?? this.#hub.joinUntold(this, target);
-    const isOwn = this.#links.get(target.name) !== link;
-    const end = (answer: Uint8Array | undefined): void => {
-      if (isOwn) link.close('closed');
-      finish(answer);
+    const isTemporary = this.#links.get(target.name) !== link;
+    const end = (response: Uint8Array | undefined): void => {
+      if (isTemporary) link.close('closed');
+      finish(response);
     };
     const { kind, data } = request;
     link.open(

@@ -18,7 +18,7 @@ import type {
 import { streamErrorCodes } from '../cluster/link/api.js';
 
 /** The clock, limits and network conditions that both ends of a link share. */
-export interface WireRules {
+export interface LinkConditions {
   readonly clock: Clock;
   /** Largest number of open streams at one end. */
   readonly streamsMax: number;
@@ -71,7 +71,7 @@ export class MemoryLink implements Link {
   readonly peer: LinkPeer;
   readonly owner: MemoryLinkOwner;
   readonly payloadMaxBytes: number = payloadBytesMax;
-  readonly #rules: WireRules;
+  readonly #rules: LinkConditions;
   readonly #streams = new Map<number, MemoryStream>();
   readonly #view = new PayloadView();
   #other: MemoryLink | undefined;
@@ -91,7 +91,7 @@ export class MemoryLink implements Link {
   /** Number of items that the peer sent without credit. Tests require 0. */
   violations = 0;
 
-  constructor(id: number, peer: LinkPeer, node: MemoryLinkOwner, rules: WireRules) {
+  constructor(id: number, peer: LinkPeer, node: MemoryLinkOwner, rules: LinkConditions) {
     this.id = id;
     this.peer = peer;
     this.owner = node;
@@ -300,10 +300,10 @@ export class MemoryStream implements Stream {
     this.link = link;
     this.id = id;
     this.interaction = interaction;
-    const answers = interaction !== 'fire-and-forget';
+    const hasResponse = interaction !== 'fire-and-forget';
     const both = interaction === 'channel';
-    this.#sending = side === 'responder' ? answers : both;
-    this.#receiving = side === 'requester' ? answers : both;
+    this.#sending = side === 'responder' ? hasResponse : both;
+    this.#receiving = side === 'requester' ? hasResponse : both;
   }
 
   get credit(): number {

@@ -6,7 +6,7 @@ import type { NodeId } from '../base/ids.js';
 import { wireVersion } from '../base/limits.js';
 import type { LinkEndReason, LinkRole, Links } from '../cluster/link/api.js';
 import { MemoryLinkNode } from './memory-link-node.js';
-import { MemoryLink, type WireRules } from './memory-link.js';
+import { MemoryLink, type LinkConditions } from './memory-link.js';
 import { memoryMember, type MemoryMembership } from './memory-membership.js';
 
 export interface MemoryLinksOptions {
@@ -53,7 +53,7 @@ export class MemoryLinks {
   readonly #delays = new Map<string, number>();
   readonly #cuts = new Set<string>();
   readonly #congested = new Set<string>();
-  readonly #rules: WireRules;
+  readonly #rules: LinkConditions;
   #nextLinkId = 1;
   #nextEpoch = 1;
   #stopped = false;

@@ -26,12 +26,12 @@ export function recordEffects<E extends object>(
 ): Recorder<E> {
   let calls: RecordedCall[] = [];
   const methods = names.map((name) => {
-    const answer: unknown = answers[name];
+    const implementation: unknown = answers[name];
     return [
       name,
       (...args: unknown[]): unknown => {
-        calls.push([name, ...args.map(keep)]);
-        return typeof answer === 'function' ? answer(...args) : undefined;
+        calls.push([name, ...args.map(snapshot)]);
+        return typeof implementation === 'function' ? implementation(...args) : undefined;
       },
     ] as const;
   });
@@ -48,7 +48,7 @@ export function recordEffects<E extends object>(
   };
 }
 
-function keep(argument: unknown): unknown {
+function snapshot(argument: unknown): unknown {
   // Copy into a plain `Uint8Array`, so that `deepEqual` compares only the content.
   return argument instanceof Uint8Array ? new Uint8Array(argument) : argument;
 }

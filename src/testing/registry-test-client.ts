@@ -4,7 +4,7 @@ import type { RegistryClientOptions } from '../state/registry/client/registry-cl
 import type { ProcessFacts } from '../base/process-facts.js';
 
 /** Returns placeholder process info for a simulated host. */
-export function simulatedFacts(hostName: string): ProcessFacts {
+export function simulatedProcessInfo(hostName: string): ProcessFacts {
   return { hostName, addresses: [], mac: '', pid: 1, platform: 'simulated', nodeVersion: '', startedAtMs: 0 };
 }
 
@@ -17,6 +17,6 @@ export function testClientOptions(nodeName: string, clock: Clock, sessionMs: num
     timeoutMs: 5000,
     sessionMs,
     heartbeatMs: sessionMs / 5,
-    describe: () => ({ ...simulatedFacts(nodeName), node: nodeName, host: nodeName, port: 7700 }),
+    describe: () => ({ ...simulatedProcessInfo(nodeName), node: nodeName, host: nodeName, port: 7700 }),
   };
 }

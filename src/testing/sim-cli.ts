@@ -18,7 +18,7 @@ ${simScenarios.map(({ name, summary }) => `  ${name.padEnd(12)} ${summary}`).joi
   --twice     run each seed twice and compare
   --json      print JSON lines
 `;
-const grammar = {
+const argumentsConfig = {
   allowPositionals: true,
   options: {
     from: { type: 'string', default: '1' },
@@ -39,26 +39,26 @@ print(flags.json ? JSON.stringify({ passed, failed }) : `${passed} seeds passed,
 process.exitCode = failed === 0 ? 0 : 1;
 
 function readArguments(): { readonly flags: SimFlags; readonly names: readonly string[] } {
-  const { values, positionals } = parseWords();
+  const { values, positionals } = parseCommandLine();
   const [from, seeds] = [Number(values.from), Number(values.seeds)];
-  if (values.help) leave(0, usage);
+  if (values.help) exitWith(0, usage);
   const isWrong = !Number.isInteger(from) || !Number.isInteger(seeds);
-  if (isWrong) leave(2, `--from and --seeds take integers\n\n${usage}`);
+  if (isWrong) exitWith(2, `--from and --seeds take integers\n\n${usage}`);
   const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.map(Number) ?? [];
-  if (part < 1 || part > parts) leave(2, `--part takes a share such as 1/2\n\n${usage}`);
+  if (part < 1 || part > parts) exitWith(2, `--part takes a share such as 1/2\n\n${usage}`);
   return { flags: { from, seeds, part, parts, twice: values.twice, json: values.json }, names: positionals };
 }
 
-function parseWords(): ReturnType<typeof parseArgs<typeof grammar>> {
+function parseCommandLine(): ReturnType<typeof parseArgs<typeof argumentsConfig>> {
   try {
-    return parseArgs(grammar);
+    return parseArgs(argumentsConfig);
   } catch (error) {
-    return leave(2, `${error instanceof Error ? error.message : String(error)}\n\n${usage}`);
+    return exitWith(2, `${error instanceof Error ? error.message : String(error)}\n\n${usage}`);
   }
 }
 
-function leave(code: number, text: string): never {
-  (code === 0 ? process.stdout : process.stderr).write(text);
+function exitWith(code: number, message: string): never {
+  (code === 0 ? process.stdout : process.stderr).write(message);
   process.exit(code);
 }
 
@@ -75,7 +75,7 @@ function findScenario(name: string): SimScenario {
   const scenario = simScenarios.find((one) => one.name === name);
   if (scenario !== undefined) return scenario;
   const known = simScenarios.map((one) => one.name);
-  return leave(2, `There is no scenario ${name}; there are ${known.join(', ')}\n`);
+  return exitWith(2, `There is no scenario ${name}; there are ${known.join(', ')}\n`);
 }
 
 async function runScenario(scenario: SimScenario): Promise<void> {
@@ -90,7 +90,7 @@ async function runScenario(scenario: SimScenario): Promise<void> {
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;
     else failed += 1;
-    if (!outcome.ok) tellFailure(scenario, seed, outcome);
+    if (!outcome.ok) reportFailure(scenario, seed, outcome);
   }
   const seconds = (performance.now() - startedMs) / 1000;
   const counted = Object.entries(totals).map(([name, count]) => `${name} ${count}`);
@@ -110,7 +110,7 @@ async function runSeed(scenario: SimScenario, seed: number): Promise<SimOutcome>
   };
 }
 
-function tellFailure(scenario: SimScenario, seed: number, outcome: SimOutcome): void {
+function reportFailure(scenario: SimScenario, seed: number, outcome: SimOutcome): void {
   const replay = `npm run sim -- ${scenario.name} --from ${seed} --seeds 1`;
   const faults = outcome.faults.slice(0, 10).join('\n  ');
   if (flags.json) print(JSON.stringify({ scenario: scenario.name, seed, faults: outcome.faults, replay }));

@@ -19,7 +19,7 @@ import { NodeLogger } from '../node/telemetry/node-logger.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';
 import type { Secrets } from '../base/secrets.js';
 import { openDataDirectory } from '../io/storage/data-folder.js';
-import { simulatedFacts } from './registry-test-client.js';
+import { simulatedProcessInfo } from './registry-test-client.js';
 import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';
 import type { SimDisk } from './sim-disk.js';
@@ -31,10 +31,10 @@ import { rsocketLogins } from '../node/logins/rsocket-feature.js';
 /** Port of each simulated node. Each machine has its own address. */
 const simPort = 7700;
 /** Default timeout of `settle` and `until`, longer than any operation of a healthy cluster. */
-const patienceMs = 60_000;
+const defaultTimeoutMs = 60_000;
 
 /** Returns the options for nodes with three replicas, all of which are registry voters. */
-export function withCopies(names: readonly string[]): NodeOptions {
+export function withReplication(names: readonly string[]): NodeOptions {
   return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
 }
 
@@ -62,7 +62,7 @@ export class SimCluster {
   readMemory: NodeEnvironment['readMemory'];
   readonly #nodes = new Map<string, ClusterNode>();
   /** Number of starts of each node. Each start gets its own stream of random numbers. */
-  readonly #lives = new Map<string, number>();
+  readonly #generations = new Map<string, number>();
   readonly #names: readonly string[];
   readonly #seeds: readonly string[];
 
@@ -92,8 +92,8 @@ export class SimCluster {
    * behave like a release with other wire versions.
    */
   async start(name: string, options: NodeOptions = {}, wireVersions?: WireVersions): Promise<ClusterNode> {
-    const life = (this.#lives.get(name) ?? 0) + 1;
-    this.#lives.set(name, life);
+    const generation = (this.#generations.get(name) ?? 0) + 1;
+    this.#generations.set(name, generation);
     this.network.revive(name);
     const given: NodeOptions = {
       name,
@@ -106,7 +106,7 @@ export class SimCluster {
     };
     const versions = wireVersions === undefined ? {} : { wireVersions };
     const resolved = resolveNodeOptions(given, createOptionSources());
-    const node = createNodeIn({ ...this.#environment(name, life, given), ...versions }, resolved);
+    const node = createNodeIn({ ...this.#environment(name, generation, given), ...versions }, resolved);
     this.#nodes.set(name, node);
     await node.start();
     return node;
@@ -150,7 +150,7 @@ export class SimCluster {
   }
 
   /** Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `maxMs`. */
-  async settle<T>(promise: Promise<T>, maxMs: number = patienceMs): Promise<T> {
+  async settle<T>(promise: Promise<T>, maxMs: number = defaultTimeoutMs): Promise<T> {
     let settled = false;
     const mark = (): void => {
       settled = true;
@@ -161,7 +161,7 @@ export class SimCluster {
   }
 
   /** Lets simulated time pass until the condition is true. Throws `deadline-exceeded` if that takes longer than `maxMs`. */
-  async until(condition: () => boolean, maxMs: number = patienceMs): Promise<void> {
+  async until(condition: () => boolean, maxMs: number = defaultTimeoutMs): Promise<void> {
     if (await this.simulator.runUntil(condition, maxMs)) return;
     throw new ClusterError(
       'deadline-exceeded',
@@ -174,9 +174,9 @@ export class SimCluster {
     await this.simulator.runUntil(() => false, durationMs);
   }
 
-  #environment(name: string, life: number, given: NodeOptions): NodeEnvironment {
+  #environment(name: string, generation: number, given: NodeOptions): NodeEnvironment {
     const machine = this.network.machine(name);
-    const random = this.simulator.random.fork(`${name} life ${life}`);
+    const random = this.simulator.random.fork(`${name} life ${generation}`);
     return {
       clock: machine.clock,
       isTimeFake: () => !this.doubtsJumps,
@@ -191,7 +191,7 @@ export class SimCluster {
       logger: new NodeLogger(completeLogger(adaptLogger(given.logger || silentLogger), rethrow), name, machine.clock),
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
-      processFacts: simulatedFacts(name),
+      processFacts: simulatedProcessInfo(name),
       deviceSlots: this.deviceSlots,
       objectSlots: this.objectSlots,
       compressor: deflateSync,

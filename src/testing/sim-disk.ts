@@ -18,7 +18,7 @@ export interface DiskFaults {
 }
 
 /** Returns the settings of a disk without faults. */
-export function soundDisk(): DiskFaults {
+export function healthyDisk(): DiskFaults {
   return {
     writeFailPercent: 0,
     syncFailPercent: 0,
@@ -55,16 +55,16 @@ type DiskCall = (share: number) => void;
  * cache. `failPower` also loses an arbitrary part of the unsynced sectors and directory entries.
  */
 export class SimDisk {
-  readonly faults: DiskFaults = soundDisk();
+  readonly faults: DiskFaults = healthyDisk();
   readonly counts: DiskCounts = { writes: 0, syncs: 0, writeFaults: 0, syncFaults: 0, syncLies: 0, full: 0 };
   readonly names: DiskNames = new DiskNames();
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #random: Random;
   #calls = new Set<DiskCall>();
   /** Generation of the processes, incremented by each kill. Calls of an older generation never complete. */
-  #life = 0;
+  #generation = 0;
   /** The generation that holds the lock, or -1. A kill therefore releases the lock. */
-  #lockLife = -1;
+  #lockGeneration = -1;
   /** Callbacks that resume the stalled calls. Only defined while the disk hangs. */
   #held: (() => void)[] | undefined;
 
@@ -74,7 +74,7 @@ export class SimDisk {
   }
 
   get life(): number {
-    return this.#life;
+    return this.#generation;
   }
 
   get freeBytes(): number {
@@ -83,7 +83,7 @@ export class SimDisk {
 
   /** Kills all processes. Each call in flight takes effect completely, partly or not at all. */
   kill(): void {
-    this.#life += 1;
+    this.#generation += 1;
     const calls = this.#calls;
     this.#calls = new Set();
     for (const call of calls) call(this.#random.below(4) / 3);
@@ -122,7 +122,7 @@ export class SimDisk {
   remove(pattern: RegExp): void {
     const paths = [...this.names.contents().keys()].filter((path) => pattern.test(path));
     for (const path of paths) this.names.delete(path);
-    for (const folder of new Set(paths.map(folderOf))) this.names.sync(folder);
+    for (const directory of new Set(paths.map(directoryOf))) this.names.sync(directory);
   }
 
   /** Returns a snapshot of the disk as processes see it now, including unsynced data. */
@@ -139,19 +139,20 @@ export class SimDisk {
       file?.makeSafe(file.takeDirty());
       this.names.set(path, file);
     }
-    for (const folder of new Set(Array.from(backup.keys(), folderOf))) this.names.sync(folder);
+    for (const directory of new Set(Array.from(backup.keys(), directoryOf))) this.names.sync(directory);
   }
 
   /**
-   * Locks the data directory for a process of the generation `life`, until the returned function is called or the
+   * Locks the data directory for a process of the generation `generation`, until the returned function is called or the
    * process is killed.
    */
-  lock(life: number): () => void {
-    if (life !== this.#life) return () => undefined;
-    if (this.#lockLife === this.#life) throw new ClusterError('in-use', 'another simulated process has the folder');
-    this.#lockLife = life;
+  lock(generation: number): () => void {
+    if (generation !== this.#generation) return () => undefined;
+    if (this.#lockGeneration === this.#generation)
+      throw new ClusterError('in-use', 'another simulated process has the folder');
+    this.#lockGeneration = generation;
     return () => {
-      if (this.#lockLife === life) this.#lockLife = -1;
+      if (this.#lockGeneration === generation) this.#lockGeneration = -1;
     };
   }
 
@@ -162,14 +163,14 @@ export class SimDisk {
 
   /** Runs `work` after a random disk latency. The promise never settles if the process is killed first. */
   perform<T>(work: (share: number) => T): Promise<T> {
-    const life = this.#life;
-    const call: DiskCall = (share) => runUnheard(() => work(share));
+    const generation = this.#generation;
+    const call: DiskCall = (share) => runIgnoringErrors(() => work(share));
     this.#calls.add(call);
     const delayMs = (this.#random.below(1000) / 1000) * this.faults.delayMaxMs;
     return new Promise((resolve, reject) => {
       const begin = (): void => void this.#clock.setTimer(after(this.#clock.now(), delayMs), end);
       const end = (): void => {
-        if (life !== this.#life) return;
+        if (generation !== this.#generation) return;
         if (this.#held !== undefined) return void this.#held.push(begin);
         this.#calls.delete(call);
         try {
@@ -184,7 +185,7 @@ export class SimDisk {
 }
 
 /** Runs the rest of a call whose process was killed. Disk errors are ignored, because nobody can receive them. */
-function runUnheard(work: () => void): void {
+function runIgnoringErrors(work: () => void): void {
   try {
     work();
   } catch (error) {
@@ -197,23 +198,23 @@ const survivalModes: readonly SurvivalMode[] = ['nothing', 'everything', 'beginn
 /** The directory entries of a disk, both as processes see them and as they would survive a power failure. */
 class DiskNames {
   /** The entries that processes see, by path. Directories map to `undefined`. */
-  #seen = new Map<string, SimFile | undefined>();
+  #visible = new Map<string, SimFile | undefined>();
   /** The entries that have been synced, by path. */
-  readonly #safe = new Map<string, SimFile | undefined>();
+  readonly #durable = new Map<string, SimFile | undefined>();
 
   get usedBytes(): number {
     let bytes = 0;
-    for (const file of this.#seen.values()) bytes += file?.size ?? 0;
+    for (const file of this.#visible.values()) bytes += file?.size ?? 0;
     return bytes;
   }
 
   get filePaths(): readonly string[] {
-    return [...this.#seen].filter(([, file]) => file !== undefined).map(([path]) => path);
+    return [...this.#visible].filter(([, file]) => file !== undefined).map(([path]) => path);
   }
 
   contents(): DiskBackup {
     const contents = new Map<string, Uint8Array | undefined>();
-    for (const [path, file] of this.#seen) {
+    for (const [path, file] of this.#visible) {
       const bytes = file && new Uint8Array(file.size);
       if (bytes !== undefined) file?.read(bytes, 0);
       contents.set(path, bytes);
@@ -222,45 +223,45 @@ class DiskNames {
   }
 
   has(path: string): boolean {
-    return path === '' || this.#seen.has(path);
+    return path === '' || this.#visible.has(path);
   }
 
   hasFile(file: SimFile): boolean {
-    return [...this.#seen.values()].includes(file);
+    return [...this.#visible.values()].includes(file);
   }
 
   isFile(path: string): boolean {
-    return this.#seen.get(path) !== undefined;
+    return this.#visible.get(path) !== undefined;
   }
 
   file(path: string): SimFile {
-    return must(this.#seen.get(path), `a file ${path}`);
+    return must(this.#visible.get(path), `a file ${path}`);
   }
 
   /** Lists the names directly in a directory. */
-  in(folder: string): readonly string[] {
-    return [...this.#seen.keys()]
-      .filter((path) => folderOf(path) === folder)
-      .map((path) => path.slice(folder === '' ? 0 : folder.length + 1));
+  in(directory: string): readonly string[] {
+    return [...this.#visible.keys()]
+      .filter((path) => directoryOf(path) === directory)
+      .map((path) => path.slice(directory === '' ? 0 : directory.length + 1));
   }
 
   set(path: string, file: SimFile | undefined): void {
-    this.#seen.set(path, file);
+    this.#visible.set(path, file);
   }
 
   delete(path: string): void {
-    this.#seen.delete(path);
+    this.#visible.delete(path);
   }
 
   clear(): void {
-    this.#seen.clear();
-    this.#safe.clear();
+    this.#visible.clear();
+    this.#durable.clear();
   }
 
   /** Makes the entries of this directory durable. */
-  sync(folder: string): void {
-    for (const path of new Set([...this.#seen.keys(), ...this.#safe.keys()])) {
-      if (folderOf(path) === folder) this.#makeSafe(path);
+  sync(directory: string): void {
+    for (const path of new Set([...this.#visible.keys(), ...this.#durable.keys()])) {
+      if (directoryOf(path) === directory) this.#makeDurable(path);
     }
   }
 
@@ -269,25 +270,26 @@ class DiskNames {
    * too.
    */
   failPower(random: Random): void {
-    for (const path of new Set([...this.#seen.keys(), ...this.#safe.keys()])) {
-      const isSame = this.#seen.has(path) === this.#safe.has(path) && this.#seen.get(path) === this.#safe.get(path);
-      if (!isSame && random.below(2) === 0) this.#makeSafe(path);
+    for (const path of new Set([...this.#visible.keys(), ...this.#durable.keys()])) {
+      const isSame =
+        this.#visible.has(path) === this.#durable.has(path) && this.#visible.get(path) === this.#durable.get(path);
+      if (!isSame && random.below(2) === 0) this.#makeDurable(path);
     }
-    for (const path of this.#safe.keys()) if (!this.#isReachable(path)) this.#safe.delete(path);
-    this.#seen = new Map(this.#safe);
+    for (const path of this.#durable.keys()) if (!this.#isReachable(path)) this.#durable.delete(path);
+    this.#visible = new Map(this.#durable);
   }
 
-  #makeSafe(path: string): void {
-    if (this.#seen.has(path)) this.#safe.set(path, this.#seen.get(path));
-    else this.#safe.delete(path);
+  #makeDurable(path: string): void {
+    if (this.#visible.has(path)) this.#durable.set(path, this.#visible.get(path));
+    else this.#durable.delete(path);
   }
 
   #isReachable(path: string): boolean {
-    const folder = folderOf(path);
-    return folder === '' || (this.#safe.has(folder) && this.#isReachable(folder));
+    const directory = directoryOf(path);
+    return directory === '' || (this.#durable.has(directory) && this.#isReachable(directory));
   }
 }
 
-function folderOf(path: string): string {
+function directoryOf(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')));
 }

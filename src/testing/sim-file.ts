@@ -9,35 +9,35 @@ export type SurvivalMode = 'nothing' | 'everything' | 'beginning' | 'some';
  * arbitrary subset of the unsynced sectors.
  */
 export class SimFile {
-  readonly #seen = new Content();
+  readonly #visible = new Content();
   /**
    * The durable content of the sectors that have been modified, by sector number. For all other sectors it equals
-   * `#seen`.
+   * `#visible`.
    */
-  readonly #safe = new Map<number, Uint8Array>();
+  readonly #durable = new Map<number, Uint8Array>();
   /** The durable length of the file. */
-  #safeLength = 0;
+  #durableLength = 0;
   /** Numbers of the sectors that the next sync persists. */
   #dirty = new Set<number>();
   /** Numbers of the blocks whose reads fail. */
   readonly #unreadable = new Set<number>();
 
   get size(): number {
-    return this.#seen.length;
+    return this.#visible.length;
   }
 
   read(into: Uint8Array, at: number): number {
-    return this.#seen.read(into, at);
+    return this.#visible.read(into, at);
   }
 
   write(bytes: Uint8Array, at: number): void {
     if (bytes.length === 0) return;
     const end = at + bytes.length;
     for (let sector = Math.floor(at / sectorBytes); sector * sectorBytes < end; sector += 1) {
-      this.#keepSafe(sector);
+      this.#saveDurable(sector);
       this.#dirty.add(sector);
     }
-    this.#seen.set(bytes, at);
+    this.#visible.set(bytes, at);
   }
 
   /** Begins a sync: returns the dirty sectors, and marks them as clean. */
@@ -49,7 +49,7 @@ export class SimFile {
 
   /** Completes a sync by making its sectors durable. */
   makeSafe(sectors: ReadonlySet<number>): void {
-    for (const sector of sectors) this.#copySector(sector);
+    for (const sector of sectors) this.#persistSector(sector);
   }
 
   /** Undoes `takeDirty` for a sync that was interrupted. */
@@ -60,19 +60,19 @@ export class SimFile {
   /** Simulates a power failure. `mode` selects the dirty sectors that survive. */
   loseUnsynced(mode: SurvivalMode, random: Random): void {
     const dirty = [...this.#dirty].toSorted((a, b) => a - b);
-    const keptMax = {
+    const survivorsMax = {
       nothing: 0,
       everything: dirty.length,
       some: dirty.length,
       beginning: random.below(dirty.length + 1),
     };
-    for (const sector of dirty.slice(0, keptMax[mode])) {
-      if (mode !== 'some' || random.below(2) === 0) this.#copySector(sector);
+    for (const sector of dirty.slice(0, survivorsMax[mode])) {
+      if (mode !== 'some' || random.below(2) === 0) this.#persistSector(sector);
     }
     this.#dirty.clear();
-    for (const [sector, bytes] of this.#safe) this.#seen.set(bytes, sector * sectorBytes);
-    this.#safe.clear();
-    this.#seen.length = this.#safeLength;
+    for (const [sector, bytes] of this.#durable) this.#visible.set(bytes, sector * sectorBytes);
+    this.#durable.clear();
+    this.#visible.length = this.#durableLength;
   }
 
   /** Flips one bit, in both the visible and the durable content. */
@@ -81,12 +81,12 @@ export class SimFile {
     if (at >= this.size) return;
     const flip = (byte = 0): number => byte ^ (1 << (bit & 7));
     const sector = Math.floor(at / sectorBytes);
-    const safe = this.#keepSafe(sector).slice();
-    if (at < this.#safeLength) safe[at % sectorBytes] = flip(safe[at % sectorBytes]);
-    this.#safe.set(sector, safe);
-    const seen = new Uint8Array(1);
-    this.#seen.read(seen, at);
-    this.#seen.set(seen.map(flip), at);
+    const durable = this.#saveDurable(sector).slice();
+    if (at < this.#durableLength) durable[at % sectorBytes] = flip(durable[at % sectorBytes]);
+    this.#durable.set(sector, durable);
+    const visible = new Uint8Array(1);
+    this.#visible.read(visible, at);
+    this.#visible.set(visible.map(flip), at);
   }
 
   /** Makes a block permanently unreadable. */
@@ -107,19 +107,19 @@ export class SimFile {
   }
 
   /** Saves and returns the durable content of a sector. Must be called before the sector changes. */
-  #keepSafe(sector: number): Uint8Array {
-    let bytes = this.#safe.get(sector);
+  #saveDurable(sector: number): Uint8Array {
+    let bytes = this.#durable.get(sector);
     if (bytes !== undefined) return bytes;
     const start = sector * sectorBytes;
     bytes = start < this.size ? new Uint8Array(sectorBytes) : emptySector;
-    this.#seen.read(bytes, start);
-    this.#safe.set(sector, bytes);
+    this.#visible.read(bytes, start);
+    this.#durable.set(sector, bytes);
     return bytes;
   }
 
-  #copySector(sector: number): void {
-    this.#safe.delete(sector);
-    this.#safeLength = Math.max(this.#safeLength, Math.min((sector + 1) * sectorBytes, this.size));
+  #persistSector(sector: number): void {
+    this.#durable.delete(sector);
+    this.#durableLength = Math.max(this.#durableLength, Math.min((sector + 1) * sectorBytes, this.size));
   }
 }
 

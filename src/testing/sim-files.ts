@@ -17,11 +17,11 @@ export class SimFiles implements Files {
     return () => Promise.resolve(unlock());
   }
 
-  list(folder: string): Promise<readonly FileEntry[]> {
+  list(directory: string): Promise<readonly FileEntry[]> {
     const { names } = this.#disk;
     return this.#withOpenFile(() =>
-      names.in(folder).map((name) => {
-        const path = folder === '' ? name : `${folder}/${name}`;
+      names.in(directory).map((name) => {
+        const path = directory === '' ? name : `${directory}/${name}`;
         return { name, bytes: names.isFile(path) ? names.file(path).size : 0 };
       }),
     );
@@ -32,8 +32,8 @@ export class SimFiles implements Files {
     return this.#withOpenFile(() => {
       if (mode === 'create') {
         if (names.has(path)) throw new ClusterError('disk-failed', `${path} exists`);
-        const folder = path.slice(0, Math.max(0, path.lastIndexOf('/')));
-        if (!names.has(folder)) throw new ClusterError('not-found', `there is no ${folder}`);
+        const directory = path.slice(0, Math.max(0, path.lastIndexOf('/')));
+        if (!names.has(directory)) throw new ClusterError('not-found', `there is no ${directory}`);
         names.set(path, new SimFile());
       }
       if (!names.has(path)) throw new ClusterError('not-found', `there is no ${path}`);
@@ -44,10 +44,10 @@ export class SimFiles implements Files {
   makeFolder(path: string): Promise<void> {
     const { names } = this.#disk;
     return this.#disk.perform(() => {
-      let folder = '';
+      let directory = '';
       for (const name of path.split('/')) {
-        folder = folder === '' ? name : `${folder}/${name}`;
-        if (!names.has(folder)) names.set(folder, undefined);
+        directory = directory === '' ? name : `${directory}/${name}`;
+        if (!names.has(directory)) names.set(directory, undefined);
       }
     });
   }

@@ -178,14 +178,14 @@ export class SimFaults implements NetworkConditions {
     const faults = this.#edge(from, to);
     if (lengthBytes > faults.mtuBytes) counts.tooLong += 1;
     else if (this.#isCut(from, to)) counts.cut += 1;
-    else if (strikes(this.#draw.loss, faults.lossPercent)) counts.lost += 1;
+    else if (happens(this.#draw.loss, faults.lossPercent)) counts.lost += 1;
     else return this.#delay(from, faults) + this.#reorder(faults);
     return undefined;
   }
 
   duplicateDelayMs(from: string, to: string): number | undefined {
     const faults = this.#edge(from, to);
-    if (!strikes(this.#draw.duplicate, faults.duplicatePercent) || this.#isCut(from, to)) return undefined;
+    if (!happens(this.#draw.duplicate, faults.duplicatePercent) || this.#isCut(from, to)) return undefined;
     this.counts.duplicated += 1;
     return this.#delay(from, faults);
   }
@@ -201,10 +201,10 @@ export class SimFaults implements NetworkConditions {
 
   chunkBytes(from: string, to: string, waitingBytes: number): number {
     const { chunkBytesMax } = this.#edge(from, to);
-    const pieceBytes =
+    const sizeBytes =
       chunkBytesMax === 0 ? waitingBytes : 1 + this.#draw.chunk.below(Math.min(chunkBytesMax, waitingBytes));
-    this.counts.streamBytes += pieceBytes;
-    return pieceBytes;
+    this.counts.streamBytes += sizeBytes;
+    return sizeBytes;
   }
 
   streamDelayMs(from: string, to: string): number | undefined {
@@ -219,7 +219,7 @@ export class SimFaults implements NetworkConditions {
       return undefined;
     }
     let delayMs = this.#delay(from, faults);
-    for (let resendMs = resendMinMs; strikes(this.#draw.stream, 100 - throughPercent); resendMs *= 2) {
+    for (let resendMs = resendMinMs; happens(this.#draw.stream, 100 - throughPercent); resendMs *= 2) {
       delayMs += resendMs;
       if (resendMs >= resendMaxMs) break;
     }
@@ -256,7 +256,7 @@ export class SimFaults implements NetworkConditions {
   }
 
   #reorder(faults: EdgeFaults): number {
-    if (!strikes(this.#draw.reorder, faults.reorderPercent)) return 0;
+    if (!happens(this.#draw.reorder, faults.reorderPercent)) return 0;
     this.counts.reordered += 1;
     return faults.reorderMs;
   }
@@ -266,6 +266,6 @@ export class SimFaults implements NetworkConditions {
 const resendMinMs = 200;
 const resendMaxMs = 12_800;
 
-function strikes(random: Random, percent: number): boolean {
+function happens(random: Random, percent: number): boolean {
   return percent > 0 && drawUnit(random) * 100 < percent;
 }

@@ -27,12 +27,13 @@ export interface SimScenario {
 /** Builds the outcome of a finished run. */
 export function toOutcome(
   { fingerprint, brokenInvariant }: Simulator,
-  faults: readonly string[],
+  violations: readonly string[],
   counts: SimOutcome['counts'],
 ): SimOutcome {
   // The run stopped at the broken invariant, so the checkers would only report unfinished work.
-  if (brokenInvariant !== undefined) return { ok: false, faults: [errorToFault(brokenInvariant)], fingerprint, counts };
-  return { ok: faults.length === 0, faults, fingerprint, counts };
+  if (brokenInvariant !== undefined)
+    return { ok: false, faults: [errorToViolation(brokenInvariant)], fingerprint, counts };
+  return { ok: violations.length === 0, faults: violations, fingerprint, counts };
 }
 
 /** Runs one seed. An exception becomes a failed outcome, so that a search reports the seed and continues. */
@@ -40,11 +41,11 @@ export async function trySeed(scenario: Pick<SimScenario, 'run'>, seed: number):
   try {
     return await scenario.run(seed);
   } catch (error) {
-    return { ok: false, faults: [errorToFault(error)], fingerprint: 0, counts: {} };
+    return { ok: false, faults: [errorToViolation(error)], fingerprint: 0, counts: {} };
   }
 }
 
-function errorToFault(error: unknown): string {
+function errorToViolation(error: unknown): string {
   return (error instanceof Error ? error.stack : undefined) ?? String(error);
 }
 

@@ -17,7 +17,7 @@ import { alarmsScenario } from './scenarios/sinks/alarms-scenario.js';
 import { rolloutScenario } from './scenarios/rollouts/rollout-scenario.js';
 import { rulesScenario } from './scenarios/rules/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
-import { copiesScenario } from './scenarios/streams/copies-scenario.js';
+import { replicationScenario } from './scenarios/streams/copies-scenario.js';
 import { streamScenario } from './scenarios/streams/stream-scenario.js';
 import { logScenario } from './scenarios/storage/log-scenario.js';
 
@@ -30,7 +30,7 @@ export const simScenarios: readonly SimScenario[] = [
   eventScenario,
   logScenario,
   streamScenario,
-  copiesScenario,
+  replicationScenario,
   edgeScenario,
   bridgeScenario,
   jobScenario,

@@ -83,11 +83,11 @@ export class SimHost {
   #busyUntil = 0;
   #ioBlockedUntil = 0;
   /** True while a call of `#step` is scheduled in the simulator. */
-  #stepPlanned = false;
+  #isStepScheduled = false;
   /** True while an event of this machine is executing. */
   #running = false;
   /** Generation of the process, incremented by `kill`. Callbacks of an older generation are ignored. */
-  #life = 0;
+  #generation = 0;
   #up = true;
   #overflowCount = 0;
   #wallClockOffsetMs: number;
@@ -171,13 +171,13 @@ export class SimHost {
   /** Kills the process immediately. None of its timers or queued events will run. */
   kill(): void {
     this.#up = false;
-    this.#life += 1;
+    this.#generation += 1;
     for (const queue of [this.#timers, this.#arrivals, this.#turnEnds]) queue.clear();
     this.#blocked = [];
     this.#datagramsWaiting = 0;
     this.#busyUntil = 0;
     this.#ioBlockedUntil = 0;
-    this.#stepPlanned = false;
+    this.#isStepScheduled = false;
   }
 
   /** Lets another process run here. It uses the new `clock`. */
@@ -214,13 +214,13 @@ export class SimHost {
       this.#runNow(run);
     } else if (this.#hasCapacity(event)) {
       this.#arrivals.push(event);
-      this.#planStep();
+      this.#scheduleStep();
     }
   }
 
   #newClock(): Clock {
-    const life = this.#life;
-    const isLive = (): boolean => this.#up && this.#life === life;
+    const generation = this.#generation;
+    const isLive = (): boolean => this.#up && this.#generation === generation;
     const machineMs = (): WallMs => toWallMs(this.#simulator.wallMs() + this.#wallClockOffsetMs);
     const clock: Clock = {
       now: () => this.#time.hostAt(this.#simulator.now()),
@@ -230,17 +230,17 @@ export class SimHost {
       afterTurn: (run) => {
         if (!isLive()) return;
         this.#turnEnds.push({ run, isDatagram: false });
-        this.#planStep();
+        this.#scheduleStep();
       },
     };
     return this.#hooks.onProcess?.(clock) ?? clock;
   }
 
   #setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
-    const life = this.#life;
+    const generation = this.#generation;
     const event: HostEvent = { run: fire, isDatagram: false };
     const cancel = this.#simulator.setTimer(this.#time.simulatedAt(at), () => {
-      if (life === this.#life) this.#takeTimer(event);
+      if (generation === this.#generation) this.#takeTimer(event);
     });
     return () => {
       cancel();
@@ -253,7 +253,7 @@ export class SimHost {
     if (run === undefined) return;
     if (!this.#isIdle()) {
       this.#timers.push(event);
-      this.#planStep();
+      this.#scheduleStep();
       return;
     }
     this.#phase = 'timers';
@@ -261,7 +261,7 @@ export class SimHost {
   }
 
   #isIdle(): boolean {
-    return !this.#stepPlanned && !this.#running && this.#busyUntil <= this.#simulator.now();
+    return !this.#isStepScheduled && !this.#running && this.#busyUntil <= this.#simulator.now();
   }
 
   #runNow(run: () => void): void {
@@ -273,20 +273,20 @@ export class SimHost {
     } finally {
       this.#running = false;
     }
-    if (this.#hasWork()) this.#planStep();
+    if (this.#hasWork()) this.#scheduleStep();
   }
 
   #hasWork(): boolean {
     return this.#timers.size + this.#arrivals.size + this.#turnEnds.size > 0;
   }
 
-  #planStep(): void {
-    if (this.#stepPlanned || this.#running) return;
-    this.#stepPlanned = true;
-    const life = this.#life;
+  #scheduleStep(): void {
+    if (this.#isStepScheduled || this.#running) return;
+    this.#isStepScheduled = true;
+    const generation = this.#generation;
     const step = (): void => {
-      if (life !== this.#life) return;
-      this.#stepPlanned = false;
+      if (generation !== this.#generation) return;
+      this.#isStepScheduled = false;
       this.#step();
     };
     if (this.#busyUntil > this.#simulator.now()) this.#simulator.setTimer(toMonotonicMs(this.#busyUntil), step);
@@ -297,7 +297,7 @@ export class SimHost {
     // A stall may have begun since this step was planned.
     const run = this.#busyUntil > this.#simulator.now() ? undefined : this.#next();
     if (run !== undefined) this.#runNow(run);
-    else if (this.#hasWork()) this.#planStep();
+    else if (this.#hasWork()) this.#scheduleStep();
   }
 
   /** Takes the next event in the order of the phases. Returns `undefined` if all queues are empty. */
@@ -358,7 +358,7 @@ export class SimHost {
     const released = this.#blocked;
     this.#blocked = [];
     for (const event of released) this.#arrivals.push(event);
-    if (this.#hasWork()) this.#planStep();
+    if (this.#hasWork()) this.#scheduleStep();
   }
 }
 

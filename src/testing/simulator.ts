@@ -213,15 +213,15 @@ export class Simulator implements Clock {
     this.#checkInvariants();
     const at = this.#heap.nextAt();
     if (at > this.#now && this.#instant.size > 0) {
-      this.#carryOut(this.#instant.shift());
+      this.#execute(this.#instant.shift());
       return true;
     }
     if (at > end) return false;
-    this.#carryOut(this.#heap.pop());
+    this.#execute(this.#heap.pop());
     return true;
   }
 
-  #carryOut(event: SimEvent): void {
+  #execute(event: SimEvent): void {
     const { run } = event;
     if (run === undefined) return;
     event.run = undefined;

@@ -183,8 +183,8 @@ class SingleRole implements PlacedRole {
     for (const { size } of this.#records.values()) records += size;
     const owned = this.#records.size;
     const counts = { slots: this.slots, owned, incomplete: 0, partial: 0, copies: 0, moving: 0, records };
-    const kept = { copies: 1, strict: this.isStrict, isLossless: this.#definition.isLossless === true };
-    return { role: this.name, ...counts, kept, waiting: { slots: 0, nodes: [] } };
+    const replication = { copies: 1, strict: this.isStrict, isLossless: this.#definition.isLossless === true };
+    return { role: this.name, ...counts, kept: replication, waiting: { slots: 0, nodes: [] } };
   }
 
   #recordsOf(slot: number): Map<string, Uint8Array> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
-import { askYesOrNo } from '../../src/cli/ask-yes-or-no.js';
+import { promptYesOrNo } from '../../src/cli/ask-yes-or-no.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('a yes/no prompt with a deadline', () => {
@@ -18,7 +18,7 @@ describe('a yes/no prompt with a deadline', () => {
       const cluster = new SimCluster(1, ['a']);
       const { clock } = (await cluster.settle(cluster.start('a'))).parts;
       const input = new PassThrough();
-      const answer = askYesOrNo('Delete?', 1000, clock, { input, output: new PassThrough(), terminal: true });
+      const answer = promptYesOrNo('Delete?', 1000, clock, { input, output: new PassThrough(), terminal: true });
       if (keys !== '') {
         const read = once(input, 'data');
         input.write(keys);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Answer, ConsoleRequest, PendingBody } from '../../src/console/http-message.js';
+import type { ConsoleResponse, ConsoleRequest, PendingBody } from '../../src/console/http-message.js';
 import { LiveAccess } from '../../src/cluster/access/live-access.js';
 import { resolveAccess } from '../../src/cluster/access/options.js';
 import { CancelSource } from '../../src/base/cancel.js';
@@ -12,7 +12,7 @@ import { sentToText } from './sent-text.js';
 
 describe('the console on a simulated clock', function simulated() {
   this.timeout(60_000);
-  const statusOf = (answer: Answer): number => ('run' in answer ? 200 : answer.status);
+  const statusOf = (answer: ConsoleResponse): number => ('run' in answer ? 200 : answer.status);
 
   async function start(options: ConsoleSettings) {
     const cluster = new SimCluster(1, ['a']);
@@ -21,7 +21,7 @@ describe('the console on a simulated clock', function simulated() {
       options,
     );
     const headers = { host: 'localhost', 'content-type': 'application/json', cookie: '' };
-    const send = (path: string, more: Partial<ConsoleRequest> = {}, pending?: PendingBody): Promise<Answer> =>
+    const send = (path: string, more: Partial<ConsoleRequest> = {}, pending?: PendingBody): Promise<ConsoleResponse> =>
       cluster.settle(
         app.respond(
           {

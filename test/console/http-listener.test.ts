@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ConsolePort } from '../../src/console/access/console-port.js';
 import type { ConsoleApp } from '../../src/console/console-app.js';
 import { HttpListener } from '../../src/console/http-listener.js';
-import type { LiveAnswer, PlainAnswer } from '../../src/console/http-message.js';
+import type { LiveResponse, PlainResponse } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { Pending } from '../../src/base/pending.js';
 import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
@@ -14,7 +14,7 @@ import { Simulator } from '../../src/testing/simulator.js';
 
 /** More than the system takes. */
 const length = 8 * 2 ** 20;
-const answers: Record<string, () => PlainAnswer | LiveAnswer> = {
+const answers: Record<string, () => PlainResponse | LiveResponse> = {
   plain: () => ({ status: 200, type: 'text/plain', body: new Uint8Array(length) }),
   live: () => ({
     run: (send, gone) => new Promise((resolve) => [send('x'.repeat(length)), gone.listen(() => resolve())]),
@@ -24,7 +24,7 @@ const answers: Record<string, () => PlainAnswer | LiveAnswer> = {
 /** Runs a server until `use` has ended and its clients have left. `ask` sends requests on a new connection, and waits for their answers to begin. */
 async function serve(
   unread: UnreadBytes,
-  answer: () => PlainAnswer | LiveAnswer,
+  answer: () => PlainResponse | LiveResponse,
   use: (ask: (count: number) => Promise<Socket>, clock: Simulator) => Promise<void>,
 ): Promise<void> {
   let open = 0;
@@ -93,7 +93,7 @@ describe('HTTP clients that do not read', () => {
 
   it('end their queued live responses when they disconnect', async () => {
     let ended = 0;
-    const run: LiveAnswer['run'] = async (_send, gone) => {
+    const run: LiveResponse['run'] = async (_send, gone) => {
       await new Promise((resolve) => gone.listen(resolve));
       ended += 1;
     };
@@ -110,7 +110,7 @@ describe('an idle live response', () => {
   for (const ending of ['ends', 'fails']) {
     it(`sends a comment every 15 s, until it ${ending}`, async () => {
       const done = new Pending();
-      const run: LiveAnswer['run'] = async (send) => {
+      const run: LiveResponse['run'] = async (send) => {
         await done.promise;
         send('event: end\ndata: null\n\n');
         if (ending === 'fails') throw new Error('broken');

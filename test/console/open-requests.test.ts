@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Usage } from '../../src/cluster/access/usage.js';
-import type { Answer } from '../../src/console/http-message.js';
+import type { ConsoleResponse } from '../../src/console/http-message.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { bytesToBase64 } from '../../src/base/base64.js';
 import { CancelSource } from '../../src/base/cancel.js';
@@ -34,8 +34,8 @@ async function start(ownHeap?: typeof readHeap) {
   const { app } = await openConsole(node, { authenticate: () => ({ name: user.name, mayChange: true }) });
   const user = { name: 'ann' };
   /** Gives nothing while the request waits. */
-  const send = async (path: string, body?: object, gone = new CancelSource()): Promise<Answer | undefined> => {
-    let answer: Answer | undefined;
+  const send = async (path: string, body?: object, gone = new CancelSource()): Promise<ConsoleResponse | undefined> => {
+    let answer: ConsoleResponse | undefined;
     const request = {
       method: body === undefined ? 'GET' : 'POST',
       path: `/api/${path}`,
@@ -53,7 +53,8 @@ async function start(ownHeap?: typeof readHeap) {
   return { cluster, node, send, user };
 }
 
-const statusOf = (answer: Answer | undefined): number | undefined => answer && ('run' in answer ? 200 : answer.status);
+const statusOf = (answer: ConsoleResponse | undefined): number | undefined =>
+  answer && ('run' in answer ? 200 : answer.status);
 
 describe('the open requests of a login', function suite() {
   this.timeout(60_000);
@@ -67,7 +68,7 @@ describe('the open requests of a login', function suite() {
     it(`are limited at the HTTP API until they end: ${name}`, async () => {
       const { cluster, send, user } = await start();
       const gone = new CancelSource();
-      let last: Answer | undefined;
+      let last: ConsoleResponse | undefined;
       for (let count = 0; count < 12 && statusOf(last) !== 429; count += 1) last = await send(path, body, gone);
       assert.equal(statusOf(last), 429);
       assert.match(JSON.stringify(last), /ann must wait for answers/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { LiveAccess } from '../../src/cluster/access/live-access.js';
 import { resolveAccess } from '../../src/cluster/access/options.js';
 import { serveConsole } from '../../src/console/console-service.js';
-import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
+import type { ConsoleResponse, ConsoleRequest } from '../../src/console/http-message.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { CancelSource } from '../../src/base/cancel.js';
 import { after } from '../../src/base/clock.js';
@@ -41,7 +41,7 @@ async function start() {
   };
   setAccount(password);
   await cluster.pass(1000);
-  const send = (path: string, login: object, body?: object, app = apps[1]): Promise<Answer> => {
+  const send = (path: string, login: object, body?: object, app = apps[1]): Promise<ConsoleResponse> => {
     assert.ok(app !== undefined);
     return cluster.settle(app.respond(toRequest(path, login, body)));
   };
@@ -55,7 +55,7 @@ async function start() {
     token: async () => {
       const answer = await send('tokens/create', basic(password), { label: 'a script' });
       const { id, token } = JSON.parse(String(readField(answer, 'body'))) as { id: string; token: string };
-      const end = (): Promise<Answer> => send('tokens/revoke', basic(password), { id }, apps[0]);
+      const end = (): Promise<ConsoleResponse> => send('tokens/revoke', basic(password), { id }, apps[0]);
       return { login: { authorization: `Bearer ${token}` }, end };
     },
   };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { toEventText } from '../../src/console/clients/short-event.js';
+import { toEventMessage } from '../../src/console/clients/short-event.js';
 import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
 import { WriteTimeSlice } from '../../src/io/transport/write-time-slice.js';
 import { SpentClock } from '../spent-clock.js';
@@ -47,7 +47,7 @@ describe('the outbox of a WebSocket client', () => {
     const sendEvents = (afterId: string): string[] =>
       Array.from({ length: 1000 }, (_, id) => {
         outbox.sendEvent(id, afterId);
-        return toEventText(id, afterId);
+        return toEventMessage(id, afterId);
       });
     const first = sendEvents(',"value":"ä"}');
     assert.equal(send.mock.callCount(), 32);

@@ -4,7 +4,7 @@ import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-clien
 import { defineObject } from '../../src/features/objects/define-object.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { LogStateStore } from '../../src/io/storage/state/log-state-store.js';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { connect } from './broker/cluster-fixture.js';
 
 const large = 'x'.repeat(50_000);
@@ -27,7 +27,7 @@ async function lowerLimits(cluster: SimCluster): Promise<void> {
 }
 
 for (const names of [['a'], ['a', 'b', 'c']]) {
-  const options = names.length === 1 ? { data: 'data' } : withCopies(names);
+  const options = names.length === 1 ? { data: 'data' } : withReplication(names);
 
   describe(`a full state store ${names.length === 1 ? 'of one node' : 'with copies @slow'}`, () => {
     it('rejects the growth of objects and shared data until something is deleted', async () => {
@@ -102,7 +102,7 @@ describe('publishAt with replication and a full state store @slow', () => {
   it('rejects new events until a scheduled one is published', async () => {
     const names = ['a', 'b', 'c'];
     const cluster = new SimCluster(1, names);
-    await cluster.startAll(withCopies(names));
+    await cluster.startAll(withReplication(names));
     const { streams, parts } = cluster.node('a');
     const plan = (value: string) => cluster.settle(streams.publishAt(parts.clock.wallMs() + 10_000, '/t', value));
     await plan(large);

@@ -3,7 +3,7 @@ import { TokenList } from '../../src/node/logins/token-list.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimRules, textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { tokensPath } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -112,7 +112,7 @@ const kinds: Record<string, () => Promise<Planned>> = {
 
   async 'timers of rules'() {
     const rule = `name: r\nfrom: /in/{id}\neach: id\nalarm: { raise: value > 0, for: ${delayMs}ms }`;
-    const rules = new SimRules(1, ['a'], { node: { data }, rules: (clock) => textToRules(rule, clock) });
+    const rules = new SimRules(1, ['a'], { node: { data }, rules: (clock) => yamlToRules(rule, clock) });
     await rules.start('a');
     await rules.awaitStable();
     const { cluster } = rules;

@@ -6,7 +6,7 @@ import { SharedDenyList } from '../../src/features/broker/shared-deny-list.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
-import { SimRules, textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import { call, defineService } from '../../src/index.js';
 import { tokensPath } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -118,7 +118,7 @@ const uses: Record<string, () => Promise<Use>> = {
 
   async mutes() {
     const rule = 'name: r\nfrom: /in/{id}\neach: id\nalarm: { raise: value > 0 }';
-    const rules = doubting(new SimRules(1, ['a'], { node: { data }, rules: (clock) => textToRules(rule, clock) }));
+    const rules = doubting(new SimRules(1, ['a'], { node: { data }, rules: (clock) => yamlToRules(rule, clock) }));
     await rules.start('a');
     await rules.awaitStable();
     const { cluster } = rules;

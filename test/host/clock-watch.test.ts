@@ -7,7 +7,7 @@ import { healthOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { connect, publish } from '../features/broker/cluster-fixture.js';
 
 const hourMs = 3_600_000;
@@ -48,7 +48,7 @@ async function startAlone(options: NodeOptions = alone, doubtsJumps = true): Pro
 
 async function startThree(doubtsJumps: boolean, ofA: NodeOptions = {}): Promise<SimCluster> {
   const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps });
-  const start = (name: string) => cluster.start(name, { ...withCopies(names), ...(name === 'a' && ofA) });
+  const start = (name: string) => cluster.start(name, { ...withReplication(names), ...(name === 'a' && ofA) });
   await cluster.settle(Promise.all(names.map(start)));
   return cluster;
 }
@@ -166,7 +166,7 @@ describe('a node with a wrong clock', function wrongClock() {
     it(`uses the time of the others if it starts ${offsetMs} ms off, and shows its own to doctor`, async () => {
       const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
       setClock(cluster, 'a', offsetMs);
-      await cluster.startAll(withCopies(names));
+      await cluster.startAll(withReplication(names));
       await append(cluster, 'during');
       const [timeMs] = await read(cluster, 'timeMs');
       assert.ok(Math.abs(Number(timeMs) - cluster.simulator.wallMs()) < 60_000);

@@ -21,7 +21,7 @@ import { createLogins } from '../../src/node/logins/node-logins.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { compareVoters } from '../../src/state/registry/embedded/voter-concerns.js';
 import { stateLimits } from '../../src/state/registry/machine/replicated-state.js';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { BridgeLab } from '../features/bridges/bridge-lab.js';
 import { RolloutSite } from '../features/rollouts/rollout-site.js';
 import { receiverOf, ReceiverSite, ruleOf } from '../features/rules/receivers/receiver-site.js';
@@ -39,14 +39,14 @@ const startOne = (options?: NodeOptions): Promise<Plant> => Plant.of({ a: measur
 const readPem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
 const expiryOf = (pem: string): number => Date.parse(new X509Certificate(pem).validTo);
 
-async function restart(cluster: SimCluster, name: string, options = withCopies(three)): Promise<void> {
+async function restart(cluster: SimCluster, name: string, options = withReplication(three)): Promise<void> {
   if (cluster.running.includes(name)) await cluster.settle(cluster.stop(name));
   await cluster.settle(cluster.start(name, measured(options)));
 }
 
 async function startThree(): Promise<SimCluster> {
   const cluster = new SimCluster(1, three);
-  await cluster.settle(Promise.all(three.map((name) => cluster.start(name, measured(withCopies(three))))));
+  await cluster.settle(Promise.all(three.map((name) => cluster.start(name, measured(withReplication(three))))));
   await cluster.pass(5000);
   await cluster.settle(cluster.node('a').streams.define('orders'));
   await untilHealthy(cluster);
@@ -116,7 +116,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     return lab.cluster;
   },
   broker: async (see) => {
-    const brokers = new SimBrokers(1, three, {}, withCopies(['a']));
+    const brokers = new SimBrokers(1, three, {}, withReplication(['a']));
     await brokers.open(['a'], '', measured());
     await see(brokers.cluster, /MQTT broker/);
     for (const name of ['b', 'c']) await brokers.open([name], '', measured());
@@ -341,7 +341,7 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
       await cluster.settle(invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
     }
     await untilHealthy(cluster);
-    await restart(cluster, 'c', withCopies(['a', 'c', 'replaced']));
+    await restart(cluster, 'c', withReplication(['a', 'c', 'replaced']));
     await see(cluster, /option registry.*replaced:7700/, 'notice');
     await restart(cluster, 'c');
     return cluster;
@@ -419,7 +419,7 @@ describe('the health checks', function health() {
 
   it('fail while the nodes disagree about the copies option', async () => {
     const cluster = await startThree();
-    await restart(cluster, 'a', { ...withCopies(three), copies: 1 });
+    await restart(cluster, 'a', { ...withReplication(three), copies: 1 });
     await seeing('replicas')(cluster, /values of copies.*3 on b, c; 1 on a/);
     await restart(cluster, 'a');
     await untilHealthy(cluster);

@@ -3,10 +3,10 @@ import { after } from '../../src/base/clock.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { readinessOf } from '../../src/host/readiness.js';
-import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { connect, cutOff, nodes, startBrokers } from '../features/broker/cluster-fixture.js';
 
-const options = withCopies(nodes);
+const options = withReplication(nodes);
 
 function reasonOf(cluster: SimCluster, name: string): string {
   const readiness = readinessOf(cluster.node(name));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../src/host/concerns.js';
 import { Ranking } from '../../src/state/placement/machine/ranking.js';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 
 /** The letter of a name is its zone. */
 const names = ['x1', 'y1', 'z1', 'x2', 'y2', 'z2'];
@@ -16,7 +16,7 @@ function toZones(nodes: readonly string[]): string {
 
 async function startZones(nodes: readonly string[], voters: readonly string[], seed = 1): Promise<SimCluster> {
   const cluster = new SimCluster(seed, nodes);
-  const start = (name: string) => cluster.start(name, { ...withCopies(voters), tags: { zone: name.charAt(0) } });
+  const start = (name: string) => cluster.start(name, { ...withReplication(voters), tags: { zone: name.charAt(0) } });
   await cluster.settle(Promise.all(nodes.map(start)));
   await cluster.pass(5000);
   return cluster;

@@ -6,11 +6,11 @@ import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { type ClusterNode, defineObject } from '../../src/index.js';
 import { registry as registryFeature } from '../../src/state/registry/feature.js';
-import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 
 type Write = (id: number) => Promise<unknown>;
 
@@ -26,7 +26,7 @@ const counter = defineObject('counter', {
 
 /** Three brokers whose reports go to a stream, a rule and a bridge. Each node is the leader of one more stream. */
 async function startPlant(): Promise<SimCluster> {
-  const brokers = new SimBrokers(1, names, { slots: 8 }, { ...withCopies(names), accounts: { edge: edgeKey } });
+  const brokers = new SimBrokers(1, names, { slots: 8 }, { ...withReplication(names), accounts: { edge: edgeKey } });
   const { cluster } = brokers;
   const fleet = new SimFleet(cluster);
   brokers.openDevices = async (node) => {
@@ -38,7 +38,7 @@ async function startPlant(): Promise<SimCluster> {
   await brokers.open(names);
   const start = async (node: ClusterNode): Promise<void> => {
     const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 8 };
-    await startRunner(node, textToRules(rule, node.parts.clock), {}, { cluster: async () => ruleCluster });
+    await startRunner(node, yamlToRules(rule, node.parts.clock), {}, { cluster: async () => ruleCluster });
     await node.bridges.start('up', { server: 'tcp://cloud', forwards: topics });
     await node.objects.define(counter);
     await node.streams.define(`of-${node.name}`);

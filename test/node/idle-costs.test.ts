@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
-import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const plant = `
@@ -19,7 +19,7 @@ topics: [/mqtt/report/*]
 const seconds = 20;
 
 async function startPlant(): Promise<SimCluster> {
-  const brokers = new SimBrokers(1, names, {}, withCopies(names));
+  const brokers = new SimBrokers(1, names, {}, withReplication(names));
   const { cluster } = brokers;
   await brokers.start(names, '', { metrics: new ProcessMetrics() });
   const { resources } = cluster.node('a');

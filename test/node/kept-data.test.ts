@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { must } from '../../src/base/assert.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { findOpening } from '../../src/host/readiness.js';
-import { type SimDisk, soundDisk } from '../../src/testing/sim-disk.js';
-import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { type SimDisk, healthyDisk } from '../../src/testing/sim-disk.js';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { Outage, timeToWork, startNodes } from './outages.js';
 
 const three = ['a', 'b', 'c'];
 
 /** Three voters with replication. Node a is the leader of a stream. */
 async function begin(seed: number): Promise<SimCluster> {
-  const { cluster } = await startNodes(seed, three, () => withCopies(three));
+  const { cluster } = await startNodes(seed, three, () => withReplication(three));
   await cluster.settle(cluster.node('a').streams.define('jobs'));
   await cluster.settle(Promise.all(three.map((name) => cluster.node(name).shared.counter('n').add())));
   await cluster.pass(3000);
@@ -37,7 +37,7 @@ const cuts = {
 const diskFaults: Readonly<Record<string, (disk: SimDisk) => () => void>> = {
   fails({ faults }) {
     Object.assign(faults, { writeFailPercent: 100, syncFailPercent: 100 });
-    return () => void Object.assign(faults, soundDisk());
+    return () => void Object.assign(faults, healthyDisk());
   },
   hangs: (disk) => disk.hang(),
 };
@@ -100,7 +100,7 @@ describe('nodes with replication', () => {
         const cluster = await begin(2);
         const starts: Promise<unknown>[] = [];
         const outages = await writeAll(cluster, 'b');
-        await restart(cluster, () => starts.push(cluster.start('a', withCopies(three))));
+        await restart(cluster, () => starts.push(cluster.start('a', withReplication(three))));
         const random = cluster.simulator.random.fork('blocks');
         for (let round = 0; round < (isStarved ? 12 : 0); round += 1) {
           for (const name of three) cluster.network.machine(name).loop.pause(2000 + random.below(1400));
@@ -124,7 +124,7 @@ describe('nodes with replication', () => {
     const cluster = await begin(1);
     cluster.kill('a', 'reset');
     cluster.disk('a').erase();
-    const { startup } = await cluster.settle(cluster.start('a', withCopies(three)));
+    const { startup } = await cluster.settle(cluster.start('a', withReplication(three)));
     const reasons = new Set<string | undefined>();
     const isReady = (): boolean => reasons.add(findOpening(startup)).has(undefined) && reasons.has('voter');
     assert.ok(await cluster.simulator.runUntil(isReady, 15_000), [...reasons].join());
@@ -140,7 +140,7 @@ describe('nodes with replication', () => {
     const { cluster } = await startNodes(1, three, () => ({ logger }));
     cluster.kill('c', 'reset');
     cluster.disk('c').faults.totalBytes = 1;
-    await cluster.settle(cluster.start('c', { data: 'data', registry: withCopies(three).registry, logger }));
+    await cluster.settle(cluster.start('c', { data: 'data', registry: withReplication(three).registry, logger }));
     await cluster.pass(10_000);
     assert.ok(errors.some((text) => text.includes('no longer votes')));
     assert.deepEqual(
@@ -155,7 +155,7 @@ describe('nodes with replication', () => {
     for (const name of three) cluster.disk(name).remove(/^(?!.*jobs|logs$)/);
     await cluster.pass(12_000);
     cluster.failPower();
-    await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withCopies(three)))));
+    await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withReplication(three)))));
     await cluster.pass(5000);
     assert.equal((await cluster.settle(cluster.node('b').registry.get('/k')))?.value, 'kept');
     assert.equal(await cluster.settle(cluster.node('b').shared.counter('n').get()), 3);

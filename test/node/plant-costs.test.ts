@@ -6,7 +6,7 @@ import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { beatMs } from '../../src/state/sinks/beat.js';
-import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 /** That of the bench `plant`. */
@@ -34,7 +34,7 @@ const hotEvery = 50;
 const gapMs = 2;
 
 async function startPlant(options: NodeOptions = {}): Promise<SimCluster> {
-  const brokers = new SimBrokers(1, names, {}, { ...withCopies(names), ...options });
+  const brokers = new SimBrokers(1, names, {}, { ...withReplication(names), ...options });
   const { cluster } = brokers;
   cluster.deviceSlots = 1024;
   const fleet = new SimFleet(cluster);

@@ -6,7 +6,7 @@ import { ClusterError, type ErrorCode } from '../../src/base/errors.js';
 import { type Arrival, SimTarget } from '../../src/testing/scenarios/bridges/sim-target.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 import { attachGuest } from './sim-guest.js';
 
 const names = ['a', 'b', 'c'];
@@ -41,7 +41,7 @@ describe('a request that is refused three times', () => {
         },
       ],
     };
-    options = { ...withCopies(names), accounts: { edge: key }, rpc };
+    options = { ...withReplication(names), accounts: { edge: key }, rpc };
     await cluster.settle(new SimTarget(cluster, 'cloud', arrivals).listen());
     await cluster.startAll(options);
   });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
@@ -14,7 +14,9 @@ describe('a stream with replication', function takeover() {
     it(`with ${copies} survives the loss of any node (${how}) intact, and accepts writes within ${pauseMsMax} ms @slow`, async () => {
       for (const [at, victim] of names.entries()) {
         const cluster = new SimCluster(1, names);
-        await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...withCopies(names), copies }))));
+        await cluster.settle(
+          Promise.all(names.map((name) => cluster.start(name, { ...withReplication(names), copies }))),
+        );
         await cluster.pass(5000);
         await cluster.settle(cluster.node(victim).streams.define('s'));
         const stream = await cluster.settle(cluster.node(names.at(at - 1) ?? '').streams.open('s'));

@@ -39,7 +39,7 @@ type AsJson<Value> = Value extends Uint8Array
       : Value;
 
 /** An API path with its parameters, branded with the type of its response. */
-export type Address<Answer> = string & { readonly answer?: Answer; readonly isAddress: true };
+export type Address<Result> = string & { readonly answer?: Result; readonly isAddress: true };
 
 /** Query parameters. Empty ones are omitted. */
 export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>;

@@ -7,13 +7,13 @@ export function messageOf(error: unknown): string {
 }
 
 /** Aborted on logout, which cancels all GET requests and stops polling. */
-let reading = new AbortController();
+let readController = new AbortController();
 
 /** Ends the session, and reloads the page to discard all data that the user has seen. */
 export async function logOut(): Promise<void> {
-  reading.abort();
+  readController.abort();
   await post('logout', {}).catch((error: unknown) => {
-    reading = new AbortController();
+    readController = new AbortController();
     refresh();
     throw error;
   });
@@ -34,7 +34,7 @@ async function send(path: string, init: RequestInit): Promise<Response> {
 
 /** Fetches JSON from an address under `api/`. */
 export async function get<T>(path: Address<T>): Promise<T> {
-  return (await send(path, { signal: AbortSignal.any([reading.signal, AbortSignal.timeout(15_000)]) })).json();
+  return (await send(path, { signal: AbortSignal.any([readController.signal, AbortSignal.timeout(15_000)]) })).json();
 }
 
 /** Posts JSON to an address under `api/`. Without a signal, it times out after 40 s. */
@@ -59,10 +59,10 @@ export async function post(
 export async function follow(
   path: Address<unknown>,
   signal: AbortSignal,
-  take: (name: string, json: string) => void,
+  onEvent: (name: string, json: string) => void,
 ): Promise<void> {
   const reader = (await send(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
-  take('open', '');
+  onEvent('open', '');
   let rest = '';
   for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
     const messages = (rest + part.value).split('\n\n');
@@ -70,7 +70,7 @@ export async function follow(
     for (const message of messages) {
       const [, name = '', json = ''] = /^event: ([\w-]+)\ndata: (.*)$/s.exec(message) ?? [];
       if (name === 'failed') throw new Error(JSON.parse(json).message);
-      take(name, json);
+      onEvent(name, json);
     }
   }
 }
@@ -106,19 +106,19 @@ export interface Loaded<T> {
  */
 export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
-  const newest = useRef(0);
+  const latestRequest = useRef(0);
   const isVisible = useVisible();
   useEffect(() => {
     if (path === undefined || !isVisible) return undefined;
     let timer = 0;
     const load = async (): Promise<void> => {
       clearTimeout(timer);
-      const [own, startMs] = [(newest.current += 1), performance.now()];
+      const [requestId, startMs] = [(latestRequest.current += 1), performance.now()];
       const result = await get(path).then(
         (data) => ({ data }),
         (error: unknown) => ({ error: messageOf(error) }),
       );
-      if (own !== newest.current || reading.signal.aborted) return;
+      if (requestId !== latestRequest.current || readController.signal.aborted) return;
       setState((before) => ({ path, data: before.path === path ? before.data : undefined, ...result }));
       if ('error' in result) timer = window.setTimeout(read, everyMs || 10_000);
       else if (everyMs > 0) timer = window.setTimeout(read, pauseAfter(performance.now() - startMs, everyMs));
@@ -127,7 +127,7 @@ export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<
     readers.set(read, path);
     read();
     return () => {
-      newest.current += 1;
+      latestRequest.current += 1;
       clearTimeout(timer);
       readers.delete(read);
     };

@@ -5,7 +5,7 @@ export interface DiffLine {
 }
 
 /** Largest number of lines to search ahead for a matching pair. */
-const reachMax = 50;
+const lookaheadMax = 50;
 
 /** Computes a line diff. After a difference, it resumes at the nearest pair of equal lines. */
 export function diffLines(before: string, after: string): readonly DiffLine[] {
@@ -27,8 +27,8 @@ function toLines(text: string): string[] {
 }
 
 function findNearest(left: readonly string[], right: readonly string[]): readonly [number, number] | undefined {
-  for (let reach = 0; reach < reachMax; reach += 1) {
-    for (let at = 0; at <= reach; at += 1) if (left[at] === right[reach - at]) return [at, reach - at];
+  for (let distance = 0; distance < lookaheadMax; distance += 1) {
+    for (let at = 0; at <= distance; at += 1) if (left[at] === right[distance - at]) return [at, distance - at];
   }
   return undefined;
 }

@@ -22,7 +22,7 @@ interface Report {
 }
 
 /** A problem, with the name of a bridge if the problem is that this bridge cannot write. */
-type Found = readonly [problem: Problem, bridge: string | undefined];
+type FoundProblem = readonly [problem: Problem, bridge: string | undefined];
 
 /**
  * Lists failed resources, warnings, notices and disconnected bridges. A bridge that cannot write is listed only once.
@@ -35,7 +35,7 @@ export function listProblems(
     ...reports.flatMap(({ node, resources }) =>
       resources
         .filter(({ state }) => state === 'failed')
-        .map(({ id, running, reason = '' }): Found => {
+        .map(({ id, running, reason = '' }): FoundProblem => {
           if (running !== true) {
             return [{ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' }, undefined];
           }
@@ -46,12 +46,12 @@ export function listProblems(
     ...reports.flatMap(({ node, parts = [] }) =>
       parts
         .filter(({ state }) => state === 'failed')
-        .map(({ name, reason = '' }): Found => [
+        .map(({ name, reason = '' }): FoundProblem => [
           { tone: 'bad', text: `${name} has failed on ${node}: ${reason}` },
           undefined,
         ]),
     ),
-    ...mergeConcerns(reports).map(({ nodes, concern: { kind, subject, message, remedy } }): Found => [
+    ...mergeWarnings(reports).map(({ nodes, concern: { kind, subject, message, remedy } }): FoundProblem => [
       {
         tone: kind === 'at-risk' || kind === 'notice' ? 'warn' : 'bad',
         text: `${nodes.join(' and ')}, ${subject}: ${message} (${remedy})`,
@@ -65,7 +65,7 @@ export function listProblems(
           state === 'away' ||
           (state === 'connecting' && parts.some(({ servers }) => servers.some(({ failures }) => failures > 0))),
       )
-      .map(({ name }): Found => [
+      .map(({ name }): FoundProblem => [
         { tone: 'warn', text: `The bridge ${name} is not connected.`, view: 'bridges' },
         name,
       ]),
@@ -76,12 +76,12 @@ export function listProblems(
 }
 
 /** Merges identical warnings of several nodes, such as a rule that fails on all of them. */
-function mergeConcerns(reports: readonly Report[]): readonly { nodes: string[]; concern: HealthFinding }[] {
+function mergeWarnings(reports: readonly Report[]): readonly { nodes: string[]; concern: HealthFinding }[] {
   const merged = new Map<string, { nodes: string[]; concern: HealthFinding }>();
   for (const { node, concerns = [], notices = [] } of reports) {
-    for (const concern of [...concerns, ...Array.from(notices, (one) => ({ ...one, kind: 'notice' as const }))]) {
-      const key = [concern.kind, concern.subject, concern.message, concern.remedy].join('\n');
-      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], concern });
+    for (const warning of [...concerns, ...Array.from(notices, (one) => ({ ...one, kind: 'notice' as const }))]) {
+      const key = [warning.kind, warning.subject, warning.message, warning.remedy].join('\n');
+      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], concern: warning });
     }
   }
   return [...merged.values()];

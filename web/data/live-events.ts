@@ -28,10 +28,10 @@ let lastId = 0;
  * Streams the latest events that match the patterns. The events stay while the feed is paused, and a lost connection is
  * reopened.
  */
-export function useLiveEvents(patterns: readonly string[], isWanted: boolean, search = ''): Feed {
+export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, search = ''): Feed {
   const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
   const [attempt, setAttempt] = useState(0);
-  const isOn = useVisible() && isWanted;
+  const isOn = useVisible() && isEnabled;
   const path = address('live', { limit: eventsMax, search, topic: patterns });
   useEffect(() => {
     if (!isOn) return undefined;

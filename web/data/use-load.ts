@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { type Loaded, messageOf, useVisible } from './api.js';
 
 /** Debounce delay. Changes of `key` in quicker succession, as from typing, cause only one load. */
-const settleMs = 150;
+const debounceMs = 150;
 
 /**
  * Like `useApi`, for a result that takes several requests. `key` must cover everything that `load` depends on. The
@@ -18,22 +18,22 @@ export function useLoad<T>(
   const isVisible = useVisible();
   useEffect(() => {
     if (!isVisible) return undefined;
-    let isWanted = true;
+    let isActive = true;
     const read = async (): Promise<void> => {
       const startMs = performance.now();
       const result = await load().then(
         (data) => ({ data }),
         (error: unknown) => ({ error: messageOf(error) }),
       );
-      if (!isWanted) return;
+      if (!isActive) return;
       setState((before) => ({ key, data: before.key === key ? before.data : undefined, ...result }));
       const pauseMs = 'error' in result ? everyMs || 10_000 : everyMs;
       if (pauseMs > 0) timer = window.setTimeout(begin, Math.max(pauseMs, 10 * (performance.now() - startMs)));
     };
     const begin = (): void => void read();
-    let timer = window.setTimeout(begin, state.key === undefined ? 0 : settleMs);
+    let timer = window.setTimeout(begin, state.key === undefined ? 0 : debounceMs);
     return () => {
-      isWanted = false;
+      isActive = false;
       clearTimeout(timer);
     };
   }, [key, everyMs, isVisible]);

@@ -12,7 +12,7 @@ import type { FormSchema } from './form-schema.js';
 import { completeYaml } from './yaml-completion.js';
 
 /** An error at a position in the text. Lines and columns start at 1. */
-export interface TextFault {
+export interface TextError {
   readonly line: number;
   readonly column?: number;
   readonly message: string;
@@ -25,7 +25,7 @@ export interface EditorProps {
   readonly onInput?: ((text: string) => void) | undefined;
   readonly wrongLines?: readonly number[];
   /** Like `wrongLines`, but with a position and a message for each error. */
-  readonly faults?: readonly TextFault[];
+  readonly faults?: readonly TextError[];
   /** If set, the editor autocompletes field names and values from this schema. */
   readonly schema?: FormSchema | undefined;
 }
@@ -50,7 +50,7 @@ const theme = EditorView.theme({
 });
 
 /** Marks a change that came from the props, so that it is not reported back through `onInput`. */
-const fromOutside = Annotation.define<true>();
+const externalChange = Annotation.define<true>();
 const access = new Compartment();
 
 function toAccess({ label, onInput }: EditorProps): Extension {
@@ -82,21 +82,21 @@ function replaceSelection({ inputType, data }: InputEvent, view: EditorView): bo
   return true;
 }
 
-function createView(root: ShadowRoot, newest: () => EditorProps): EditorView {
+function createView(root: ShadowRoot, latestProps: () => EditorProps): EditorView {
   return new EditorView({
     root,
     parent: root,
-    doc: newest().text,
+    doc: latestProps().text,
     extensions: [
-      access.of(toAccess(newest())),
+      access.of(toAccess(latestProps())),
       [lineNumbers(), lintGutter(), highlightSpecialChars(), history(), yaml(), syntaxHighlighting(colours), theme],
       EditorView.lineWrapping,
       EditorView.domEventHandlers({ beforeinput: replaceSelection }),
-      autocompletion({ override: [(context) => complete(newest(), context)], icons: false }),
+      autocompletion({ override: [(context) => complete(latestProps(), context)], icons: false }),
       keymap.of([...defaultKeymap, ...historyKeymap, ...lintKeymap]),
       EditorView.updateListener.of(({ docChanged, state, transactions }) => {
-        const isOwn = transactions.every((one) => one.annotation(fromOutside) === undefined);
-        if (docChanged && isOwn) newest().onInput?.(state.doc.toString());
+        const isOwn = transactions.every((one) => one.annotation(externalChange) === undefined);
+        if (docChanged && isOwn) latestProps().onInput?.(state.doc.toString());
       }),
     ],
   });
@@ -107,18 +107,18 @@ function showText(view: EditorView, given: string): void {
   const [old, text] = [view.state.doc.toString(), given.replaceAll('\r\n', '\n')];
   if (old === text) return;
   const shorter = Math.min(old.length, text.length);
-  let [from, kept] = [0, 0];
+  let [from, suffixLength] = [0, 0];
   while (from < shorter && old[from] === text[from]) from += 1;
-  while (from + kept < shorter && old.at(-1 - kept) === text.at(-1 - kept)) kept += 1;
-  const changes = { from, to: old.length - kept, insert: text.slice(from, text.length - kept) };
-  view.dispatch({ changes, annotations: fromOutside.of(true) });
+  while (from + suffixLength < shorter && old.at(-1 - suffixLength) === text.at(-1 - suffixLength)) suffixLength += 1;
+  const changes = { from, to: old.length - suffixLength, insert: text.slice(from, text.length - suffixLength) };
+  view.dispatch({ changes, annotations: externalChange.of(true) });
 }
 
 function lineAt(doc: Text, line: number): { readonly from: number; readonly to: number } {
   return doc.line(Math.max(1, Math.min(line, doc.lines)));
 }
 
-function toDiagnostic(doc: Text, { line, column = 1, message }: TextFault): Diagnostic {
+function toDiagnostic(doc: Text, { line, column = 1, message }: TextError): Diagnostic {
   const { from, to } = lineAt(doc, line);
   return { from: Math.min(from + column - 1, to), to, severity: 'error', message };
 }
@@ -131,11 +131,11 @@ export function CodeEditor(props: EditorProps): VNode {
   const { label, text, onInput, wrongLines = [], faults = [] } = props;
   const host = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | undefined>(undefined);
-  const newest = useRef(props);
-  newest.current = props;
+  const latestProps = useRef(props);
+  latestProps.current = props;
   useLayoutEffect(() => {
     if (host.current === null) return undefined;
-    const own = createView(host.current.attachShadow({ mode: 'open' }), () => newest.current);
+    const own = createView(host.current.attachShadow({ mode: 'open' }), () => latestProps.current);
     view.current = own;
     host.current.addEventListener('go-to-line', (event) => {
       const { to } = lineAt(own.state.doc, event instanceof CustomEvent ? Number(event.detail) : 1);
@@ -149,11 +149,11 @@ export function CodeEditor(props: EditorProps): VNode {
     () => view.current?.dispatch({ effects: access.reconfigure(toAccess(props)) }),
     [label, onInput === undefined],
   );
-  const bare = wrongLines.filter((line) => !faults.some((fault) => fault.line === line));
+  const bare = wrongLines.filter((line) => !faults.some((error) => error.line === line));
   const all = [...faults, ...bare.map((line) => ({ line, message: 'This line has a mistake.' }))];
   useLayoutEffect(() => {
     const { current } = view;
-    const toOwn = (fault: TextFault): Diagnostic[] => (current ? [toDiagnostic(current.state.doc, fault)] : []);
+    const toOwn = (error: TextError): Diagnostic[] => (current ? [toDiagnostic(current.state.doc, error)] : []);
     current?.dispatch(setDiagnostics(current.state, all.flatMap(toOwn)));
   }, [JSON.stringify(all)]);
   return <div id="editor" class="editor" ref={host} />;

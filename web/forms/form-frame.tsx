@@ -46,7 +46,7 @@ export function Help({ id, text = '' }: { id?: string; text: string | undefined 
 }
 
 /** Shows the error that the node has reported for the value at a path. */
-export function Fault({ id, path }: { id?: string; path: Path }): VNode | null {
+export function FieldError({ id, path }: { id?: string; path: Path }): VNode | null {
   const text = useContext(formTools).findFault?.(path);
   if (text === undefined) return null;
   return (
@@ -68,7 +68,7 @@ export function Section(props: { slot: Slot; hasNoFault?: boolean; children: Com
       </div>
       {isBare !== true && <Help text={schema.description} />}
       {children}
-      {!hasNoFault && <Fault path={path} />}
+      {!hasNoFault && <FieldError path={path} />}
     </div>
   );
 }

@@ -95,21 +95,21 @@ export function linkParts(given: DeclaredKinds['parts']): DeclaredKinds['parts']
     link(part);
     Object.assign(schema, { ...part, ...schema, $ref: undefined });
   };
-  for (const schema of Object.values(parts).flatMap(listWithInner)) link(schema);
+  for (const schema of Object.values(parts).flatMap(listWithNested)) link(schema);
   return parts;
 }
 
-function listWithInner(schema: FormSchema): readonly FormSchema[] {
+function listWithNested(schema: FormSchema): readonly FormSchema[] {
   const { properties = {}, anyOf = [], variants = [] } = schema;
   const inner = [...Object.values(properties), ...anyOf, ...variants.map((variant) => variant.schema)];
   if (['map', 'list'].includes(findInputKind(schema) ?? '')) inner.push(itemOf(schema));
-  return [schema, ...inner.flatMap(listWithInner)];
+  return [schema, ...inner.flatMap(listWithNested)];
 }
 
-const fixedWords = /\b(?:tls|url|id|mqtt|qos|acl|sasl|rtu|crl|ca|http|ttl|jwks|sha256|p2p)\b/g;
+const acronyms = /\b(?:tls|url|id|mqtt|qos|acl|sasl|rtu|crl|ca|http|ttl|jwks|sha256|p2p)\b/g;
 
 /** Converts a field name to its label: `onlineFor` becomes `Online for`. */
 export function nameToLabel(name: string): string {
   const words = name.replaceAll(/(?<=[a-z\d])[A-Z]/g, ' $&').toLowerCase();
-  return words.replaceAll(fixedWords, (word) => word.toUpperCase()).replace(/^./, (first) => first.toUpperCase());
+  return words.replaceAll(acronyms, (word) => word.toUpperCase()).replace(/^./, (first) => first.toUpperCase());
 }

@@ -52,7 +52,7 @@ export function withValue(whole: unknown, [step, ...rest]: Path, value: unknown)
 }
 
 /** Lists the choices of `anyOf` that a form always offers: those that are neither rare nor deprecated. */
-export function listUsual({ anyOf = [] }: FormSchema): readonly FormSchema[] {
+export function listCommonChoices({ anyOf = [] }: FormSchema): readonly FormSchema[] {
   return anyOf.filter(({ isRare, deprecated }) => isRare !== true && deprecated !== true);
 }
 
@@ -60,7 +60,7 @@ export function listUsual({ anyOf = [] }: FormSchema): readonly FormSchema[] {
 export function blankOf(schema: FormSchema): unknown {
   const { initial, anyOf, tag, properties, short } = schema;
   if (initial !== undefined) return initial;
-  if (anyOf !== undefined) return blankOf(listUsual(schema)[0] ?? {});
+  if (anyOf !== undefined) return blankOf(listCommonChoices(schema)[0] ?? {});
   if (tag !== undefined) return { [tag]: properties?.[tag]?.enum?.[0] };
   if (findInputKind(schema) === 'list') return [];
   return hasParts(schema) && short === undefined ? {} : '';
@@ -111,35 +111,35 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
 }
 
 /**
- * Chooses the choice of `anyOf` that shows a value. `wanted` wins if it fits. A map accepts any fields, so a group that
+ * Chooses the choice of `anyOf` that shows a value. `preferred` wins if it fits. A map accepts any fields, so a group that
  * knows them takes precedence.
  */
-export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSchema): FormSchema {
-  const usual = wanted ?? listUsual(schema)[0] ?? {};
-  if (isBlank(value)) return usual;
+export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormSchema): FormSchema {
+  const fallback = preferred ?? listCommonChoices(schema)[0] ?? {};
+  if (isBlank(value)) return fallback;
   const fitting = (schema.anyOf ?? []).filter((choice) => fits(choice, value));
   const needsFields = fitting.find(({ required = [] }) => required.length > 0);
-  if (wanted !== undefined && fitting.includes(wanted) && findInputKind(wanted) !== 'map') return wanted;
-  return needsFields ?? (fitting.includes(usual) ? usual : (fitting[0] ?? usual));
+  if (preferred !== undefined && fitting.includes(preferred) && findInputKind(preferred) !== 'map') return preferred;
+  return needsFields ?? (fitting.includes(fallback) ? fallback : (fitting[0] ?? fallback));
 }
 
 /**
  * Returns `value` with its string fields taken from `typed`, which has the scalars as they were written. A node reads
  * `version: 2.10` as the string `2.10`, and not as the number 2.1.
  */
-export function withTypedTexts(schema: FormSchema, value: unknown, typed: unknown): unknown {
+export function withStringsAsWritten(schema: FormSchema, value: unknown, typed: unknown): unknown {
   const { anyOf, items, properties = {} } = schema;
-  if (anyOf !== undefined) return withTypedTexts(chooseForm(schema, value), value, typed);
+  if (anyOf !== undefined) return withStringsAsWritten(chooseForm(schema, value), value, typed);
   if (items !== undefined) {
-    if (!Array.isArray(value)) return withTypedTexts(items, value, typed);
-    return value.map((item, index) => withTypedTexts(items, item, valueAt(typed, [index])));
+    if (!Array.isArray(value)) return withStringsAsWritten(items, value, typed);
+    return value.map((item, index) => withStringsAsWritten(items, item, valueAt(typed, [index])));
   }
   if (!isFields(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? typed : value;
   const known = new Map(Object.entries(properties).map(([name, field]) => [findKey(value, name, field), field]));
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
-      withTypedTexts(known.get(key) ?? itemOf(schema), inner, valueAt(typed, [key])),
+      withStringsAsWritten(known.get(key) ?? itemOf(schema), inner, valueAt(typed, [key])),
     ]),
   );
 }
@@ -178,7 +178,7 @@ export function listFields(schema: FormSchema, value: unknown): readonly (readon
     const field = properties[name];
     if (field === undefined || name === tag) return [];
     const [other = '', words] = field.onlyIf ?? [];
-    const isWanted = words?.some((word) => isSameWord(word, fieldOf(value, other))) ?? field.deprecated !== true;
-    return isWanted || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];
+    const isOffered = words?.some((word) => isSameWord(word, fieldOf(value, other))) ?? field.deprecated !== true;
+    return isOffered || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];
   });
 }

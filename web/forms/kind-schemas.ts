@@ -1,11 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import { type DeclaredKinds, type FormSchema, linkParts } from './form-schema.js';
 
-let known: DeclaredKinds | undefined;
+let cached: DeclaredKinds | undefined;
 
 async function load(): Promise<DeclaredKinds> {
   const { declaredKinds } = await import('./declared-kinds.js');
-  return (known ??= { ...declaredKinds, parts: linkParts(declaredKinds.parts) });
+  return (cached ??= { ...declaredKinds, parts: linkParts(declaredKinds.parts) });
 }
 
 /**
@@ -15,14 +15,14 @@ async function load(): Promise<DeclaredKinds> {
 export function useDeclaredKinds(): DeclaredKinds | undefined {
   const [state, setState] = useState<{ readonly error?: unknown }>({});
   useEffect(() => {
-    if (known !== undefined) return setState({});
+    if (cached !== undefined) return setState({});
     load().then(
       () => setState({}),
       (error: unknown) => setState({ error }),
     );
   }, []);
   if ('error' in state) throw new Error('its forms did not load. Load the page again.', { cause: state.error });
-  return known;
+  return cached;
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useId, useState } from 'preact/hooks';
-import { Fault, formTools, Help, Section, type Slot } from './form-frame.js';
+import { FieldError, formTools, Help, Section, type Slot } from './form-frame.js';
 import { findInputKind, type FormSchema, itemOf } from './form-schema.js';
 import { findSource, isBlank, isSameWord, textToValue, toItems, valueToText } from './form-values.js';
 
@@ -15,7 +15,7 @@ interface ControlProps {
 function Labelled({ slot, children }: { slot: Slot; children: (props: ControlProps) => ComponentChildren }): VNode {
   const id = useId();
   const { label, schema, path, tools, isBare = false, isRequired = false } = slot;
-  const isWrong = useContext(formTools).findFault?.(path) !== undefined;
+  const isInvalid = useContext(formTools).findFault?.(path) !== undefined;
   return (
     <div class="form-field">
       <div class="form-label">
@@ -28,9 +28,9 @@ function Labelled({ slot, children }: { slot: Slot; children: (props: ControlPro
         'aria-label': isBare ? label : undefined,
         'aria-describedby': `${id}-fault ${id}-help`,
         'aria-required': isRequired,
-        'aria-invalid': isWrong,
+        'aria-invalid': isInvalid,
       })}
-      <Fault id={`${id}-fault`} path={path} />
+      <FieldError id={`${id}-fault`} path={path} />
       {!isBare && <Help id={`${id}-help`} text={schema.description} />}
     </div>
   );
@@ -56,7 +56,7 @@ export function TextInput(slot: Slot): VNode {
   // Show the text as typed while it still means the same value, so that `1.0` does not turn into `1` while the user
   // types `1.05`.
   const text = valueToText(textToValue(schema, typed)) === given ? typed : given;
-  const offers = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
+  const suggestions = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
   const shared = {
     value: text,
     placeholder: source === undefined ? toPlaceholder(schema) : `${source}. Type to replace it.`,
@@ -71,13 +71,13 @@ export function TextInput(slot: Slot): VNode {
     if (schema.format === 'pem' || text.includes('\n')) return <textarea {...props} {...shared} rows={3} />;
     if (schema.format === 'secret') return <input {...props} {...shared} type="password" autocomplete="new-password" />;
     const isCount = findInputKind(schema) === 'number' && (schema.minimum ?? -1) >= 0;
-    const list = offers.length === 0 ? undefined : `${props.id}-offers`;
+    const list = suggestions.length === 0 ? undefined : `${props.id}-offers`;
     return (
       <>
         <input {...props} {...shared} autocomplete="off" inputMode={isCount ? 'decimal' : undefined} list={list} />
         {list !== undefined && (
           <datalist id={list}>
-            {offers.map((word) => (
+            {suggestions.map((word) => (
               <option key={word} value={word} />
             ))}
           </datalist>

@@ -2,7 +2,7 @@ import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonSchema } from '../../src/config/json-schema.js';
 import { Code } from '../ui/basics.js';
-import { Fault, type FormTools, formTools, Help, Section, type Slot } from './form-frame.js';
+import { FieldError, type FormTools, formTools, Help, Section, type Slot } from './form-frame.js';
 import { findInputKind, type FormSchema, hasParts, itemOf, nameToLabel } from './form-schema.js';
 import {
   blankOf,
@@ -11,7 +11,7 @@ import {
   isBlank,
   isFields,
   listFields,
-  listUsual,
+  listCommonChoices,
   toFields,
   toItems,
   withValue,
@@ -78,15 +78,15 @@ function formToTitle(schema: FormSchema): string {
 function Either(slot: Slot): VNode {
   const { schema, value, label, change } = slot;
   const { anyOf = [], description, examples } = schema;
-  const [wanted, setWanted] = useState(-1);
-  const chosen = chooseForm(schema, value, anyOf[wanted]);
+  const [preferred, setPreferred] = useState(-1);
+  const chosen = chooseForm(schema, value, anyOf[preferred]);
   const index = anyOf.indexOf(chosen);
   // Remember the current choice, so that it stays selected when the user empties the input.
-  useLayoutEffect(() => setWanted(index), [index]);
-  const offered = new Set([...listUsual(schema), chosen]);
+  useLayoutEffect(() => setPreferred(index), [index]);
+  const offered = new Set([...listCommonChoices(schema), chosen]);
   const choose = (next: number): void => {
     const form = anyOf[next] ?? {};
-    setWanted(next);
+    setPreferred(next);
     change([], hasParts(form) ? blankOf(form) : undefined);
   };
   const tools = offered.size > 1 && (
@@ -126,7 +126,7 @@ function Group(slot: Slot): VNode {
         <Help text={schema.description} />
         <Fields {...slot} />
       </Fold>
-      <Fault path={path} />
+      <FieldError path={path} />
     </div>
   );
 }
@@ -170,10 +170,10 @@ function Fields(slot: Slot): VNode {
   const [isOpen, setOpen] = useState(false);
   // Fields that are shown above the collapsed section because they have had a value. None is added while that section
   // is open, so that a field does not move while the user types in it.
-  const lifted = useRef(new Set<string>()).current;
-  if (!isOpen) for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) lifted.add(name);
+  const promoted = useRef(new Set<string>()).current;
+  if (!isOpen) for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) promoted.add(name);
   const isShown = ([name]: (typeof fields)[number]): boolean =>
-    lifted.has(name) || required.includes(name) || (main?.includes(name) ?? fields.length <= unfoldedMax);
+    promoted.has(name) || required.includes(name) || (main?.includes(name) ?? fields.length <= unfoldedMax);
   const toInput = ([name, field]: (typeof fields)[number]): VNode => {
     const key = findKey(value, name, field) ?? name;
     return (
@@ -193,7 +193,7 @@ function Fields(slot: Slot): VNode {
   return (
     <>
       <div class="form-fields">{fields.filter((field) => !folded.includes(field)).map(toInput)}</div>
-      <Unknown {...slot} />
+      <UnknownFields {...slot} />
       {folded.length > 0 && (
         <Fold title={`More fields (${folded.length})`} isOpen={isOpen} setOpen={setOpen}>
           <div class="form-fields">{folded.map(toInput)}</div>
@@ -203,7 +203,7 @@ function Fields(slot: Slot): VNode {
   );
 }
 
-function Unknown({ schema: { properties = {} }, value, change }: Slot): VNode | null {
+function UnknownFields({ schema: { properties = {} }, value, change }: Slot): VNode | null {
   if (useContext(formTools).showsUnknown !== true || !isFields(value)) return null;
   const known = new Set(Object.entries(properties).map(([name, field]) => findKey(value, name, field)));
   return (
@@ -259,7 +259,7 @@ function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>,
 
 function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
   const { slot, count, toRow, add } = props;
-  const [most, setMost] = useState(itemsStep);
+  const [visibleMax, setVisibleMax] = useState(itemsStep);
   const [box, moveFocus] = useRowFocus(count);
   const noun = nounOf(slot);
   const isLarge = hasLargeItems(slot.schema);
@@ -280,14 +280,14 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
   return (
     <Section slot={slot} hasNoFault={count > 0 && slot.schema.items !== undefined}>
       <div ref={box} class="form-items">
-        {Array.from({ length: Math.min(count, most) }, (_, index) => toItem(index))}
+        {Array.from({ length: Math.min(count, visibleMax) }, (_, index) => toItem(index))}
         <div class="row">
-          {count > most ? (
-            <button type="button" onClick={() => setMost(most + itemsStep)}>
+          {count > visibleMax ? (
+            <button type="button" onClick={() => setVisibleMax(visibleMax + itemsStep)}>
               Show more of {count}
             </button>
           ) : (
-            <button type="button" onClick={() => (moveFocus(), setMost(Math.max(most, count + 1)), add())}>
+            <button type="button" onClick={() => (moveFocus(), setVisibleMax(Math.max(visibleMax, count + 1)), add())}>
               Add {noun}
             </button>
           )}
@@ -299,7 +299,7 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
 
 function hasLargeItems(schema: FormSchema): boolean {
   const item = itemOf(schema);
-  return hasParts(listUsual(item)[0] ?? item);
+  return hasParts(listCommonChoices(item)[0] ?? item);
 }
 
 function nounOf({ schema }: Slot): string {

@@ -16,7 +16,7 @@ export function completeYaml(schema: FormSchema, textBefore: string): Completion
   const lines = textBefore.split('\n');
   const [, indent = '', key, typed] = /^([ -]*?(?:- +)?)(?:([\w-]+): +)?(?!-)([\w.*-]*)$/.exec(lines.pop() ?? '') ?? [];
   if (typed === undefined) return undefined;
-  const { names, siblings } = findPlace(lines, indent);
+  const { names, siblings } = findContext(lines, indent);
   const forms = [...names, ...(key === undefined ? [] : [key])].reduce(stepInto, listForms(schema));
   const options = key === undefined ? listNames(forms, siblings) : [];
   if (key !== undefined || indent.includes('-')) options.push(...listWords(forms));
@@ -25,7 +25,7 @@ export function completeYaml(schema: FormSchema, textBefore: string): Completion
 }
 
 /** Returns the keys of the maps that enclose a line, and the keys above it in its own map. */
-function findPlace(lines: readonly string[], indent: string): { names: string[]; siblings: Set<string> } {
+function findContext(lines: readonly string[], indent: string): { names: string[]; siblings: Set<string> } {
   const [names, siblings] = [[] as string[], new Set<string>()];
   let depth = indent.length;
   let isSameMap = !indent.includes('-');

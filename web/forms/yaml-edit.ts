@@ -79,8 +79,8 @@ export function moveInYaml(text: string, listPath: Path, from: number, to: numbe
     const { node, rest } = walk(plain, document.contents, listPath);
     if (rest.length > 0 || !isSeq(node)) return set(plain, listPath, moved(list, from, to));
     const spans = entriesOf(plain, node).map((entry) => (node.flow === true ? entry : withComments(plain, entry)));
-    const texts = spans.map(({ start, end }) => plain.slice(start, end));
-    const sorted = moved(texts, from, to);
+    const sources = spans.map(({ start, end }) => plain.slice(start, end));
+    const sorted = moved(sources, from, to);
     return spans.reduceRight((all, { start, end }, at) => splice(all, start, end, sorted[at] ?? ''), plain);
   });
 }
@@ -109,7 +109,7 @@ interface Entry extends Span {
 }
 
 /** The deepest node of a path that exists in the text. `rest` is the remainder of the path. */
-interface Place {
+interface PathTarget {
   readonly node: ParsedNode | null;
   readonly rest: Path;
   readonly entry?: Entry;
@@ -148,18 +148,18 @@ function set(text: string, path: Path, value: unknown, before: readonly string[]
   const all: unknown = document.toJS();
   const old = valueAt(all, path);
   if (JSON.stringify(old) === JSON.stringify(value)) return text;
-  const place = walk(text, document.contents, path);
-  const { node, rest } = place;
+  const target = walk(text, document.contents, path);
+  const { node, rest } = target;
   const reached = path.slice(0, path.length - rest.length);
   const isFilled = isCollection(node) && node.items.length > 0;
   if (rest.length > 0) {
     return isFilled && isSeq(node) === (typeof rest[0] === 'number')
-      ? add(text, place, withValue(undefined, rest, value), before)
-      : replace(text, place, withValue(valueAt(all, reached), rest, value));
+      ? add(text, target, withValue(undefined, rest, value), before)
+      : replace(text, target, withValue(valueAt(all, reached), rest, value));
   }
-  if (value === undefined) return remove(text, place, path);
+  if (value === undefined) return remove(text, target, path);
   const canMerge = isFilled && isObject(old) && isObject(value) && Array.isArray(old) === Array.isArray(value);
-  return canMerge ? merge(text, path, old, value) : replace(text, place, value);
+  return canMerge ? merge(text, path, old, value) : replace(text, target, value);
 }
 
 /** Changes only the parts that differ. Removals come last and in reverse order, so that list indexes stay valid. */
@@ -171,17 +171,17 @@ function merge(text: string, path: Path, old: Values, value: Values): string {
   );
 }
 
-function walk(text: string, root: ParsedNode | null, path: Path): Place {
-  let place: Place = { node: root, rest: path, siblings: [], isInFlow: false, blockStart: root?.range[0] ?? 0 };
+function walk(text: string, root: ParsedNode | null, path: Path): PathTarget {
+  let target: PathTarget = { node: root, rest: path, siblings: [], isInFlow: false, blockStart: root?.range[0] ?? 0 };
   for (const name of path) {
-    const siblings = entriesOf(text, place.node);
-    const entry = siblings.find((one) => one.name === (isMap(place.node) ? String(name) : name));
+    const siblings = entriesOf(text, target.node);
+    const entry = siblings.find((one) => one.name === (isMap(target.node) ? String(name) : name));
     if (entry === undefined) break;
-    const isInFlow = place.isInFlow || isFlow(place.node);
-    const blockStart = isInFlow ? place.blockStart : entry.start;
-    place = { node: entry.node, rest: place.rest.slice(1), entry, siblings, isInFlow, blockStart };
+    const isInFlow = target.isInFlow || isFlow(target.node);
+    const blockStart = isInFlow ? target.blockStart : entry.start;
+    target = { node: entry.node, rest: target.rest.slice(1), entry, siblings, isInFlow, blockStart };
   }
-  return place;
+  return target;
 }
 
 function entriesOf(text: string, node: ParsedNode | null): Entry[] {
@@ -215,24 +215,24 @@ function endOf(text: string, node: ParsedNode | null): number {
   return text.slice(0, node.range[1]).trimEnd().length;
 }
 
-function replace(text: string, { node, entry, isInFlow, blockStart }: Place, value: unknown): string {
+function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget, value: unknown): string {
   if (entry === undefined) {
     const [start, end] = [node?.range[0] ?? 0, endOf(text, node)];
-    if (start < end) return cut(text, { start, end }, write(value, false), start);
+    if (start < end) return replaceSpan(text, { start, end }, write(value, false), start);
     return `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${write(value, false)}\n`;
   }
   const span = { start: entry.head, end: entry.end };
   const anchor = node?.anchor === undefined ? '' : `&${node.anchor} `;
   if (isInFlow || anchor !== '') {
     const gap = entry.head === entry.start ? '' : text[entry.head - 1] === ':' || !isInFlow ? ' ' : ': ';
-    return cut(text, span, `${gap}${anchor}${write([value], true)}`, blockStart);
+    return replaceSpan(text, span, `${gap}${anchor}${write([value], true)}`, blockStart);
   }
   const written = typeof entry.name === 'number' ? write([value], false).slice(1) : write({ k: value }, false).slice(2);
-  return cut(text, span, indent(written, columnOf(text, entry.start)), blockStart);
+  return replaceSpan(text, span, indent(written, columnOf(text, entry.start)), blockStart);
 }
 
 /** Adds an entry to a map or a list. `added` is a map or a list that contains only the new entry. */
-function add(text: string, { node }: Place, added: unknown, before: readonly string[]): string {
+function add(text: string, { node }: PathTarget, added: unknown, before: readonly string[]): string {
   const entries = entriesOf(text, node);
   const next = entries.findIndex(({ name }) => before.includes(String(name)));
   const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
@@ -246,7 +246,7 @@ function add(text: string, { node }: Place, added: unknown, before: readonly str
   return splice(text, lineEnd(text, end), lineEnd(text, end), indent(`\n${written}`, column));
 }
 
-function remove(text: string, { entry, siblings, isInFlow, blockStart }: Place, path: Path): string {
+function remove(text: string, { entry, siblings, isInFlow, blockStart }: PathTarget, path: Path): string {
   if (entry === undefined) return set(text, [], {});
   const at = siblings.indexOf(entry);
   const [previous, next] = [siblings[at - 1], siblings[at + 1]];
@@ -255,14 +255,14 @@ function remove(text: string, { entry, siblings, isInFlow, blockStart }: Place, 
   }
   const start = entry.start - columnOf(text, entry.start);
   if (!isInFlow && text.slice(start, entry.start).trim() === '') {
-    return cut(text, { start, end: lineEnd(text, entry.end) + 1 }, '', start);
+    return replaceSpan(text, { start, end: lineEnd(text, entry.end) + 1 }, '', start);
   }
   const span = next ? { start: entry.start, end: next.start } : { start: previous?.end ?? entry.start, end: entry.end };
-  return cut(text, span, '', blockStart);
+  return replaceSpan(text, span, '', blockStart);
 }
 
 /** Replaces a span, and moves the comments in it above the line that contains the offset `above`. */
-function cut(text: string, { start, end }: Span, written: string, above: number): string {
+function replaceSpan(text: string, { start, end }: Span, written: string, above: number): string {
   const lineStart = above - columnOf(text, above);
   const spaces = /^ */.exec(text.slice(lineStart))?.[0] ?? '';
   const comments = commentsOf([...new Parser().parse(text)])

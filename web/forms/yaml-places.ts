@@ -3,7 +3,7 @@ import { simplify } from '../../src/config/similar-names.js';
 import type { Path } from './yaml-edit.js';
 
 /** A validation error as a node reports it. */
-interface Fault {
+interface PositionedError {
   readonly line: number;
   readonly column: number;
   readonly message: string;
@@ -34,10 +34,10 @@ export function pathToKey(path: Path): string {
 }
 
 /** Maps each error to its field. Returns the messages, keyed by `pathToKey`. */
-export function placeFaults(text: string, faults: readonly Fault[]): ReadonlyMap<string, string> {
+export function mapErrorsToFields(text: string, errors: readonly PositionedError[]): ReadonlyMap<string, string> {
   const { contents } = parseDocument(text, { logLevel: 'error' });
   const lines = text.split('\n');
-  const placed = faults.map(({ line, column, message }) => {
+  const placed = errors.map(({ line, column, message }) => {
     const offset = lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, column - 1);
     const found = findPath(contents, offset);
     const [, start, rest = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];

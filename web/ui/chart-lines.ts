@@ -45,12 +45,12 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
   const gaps = lines.map(({ values }) => findGaps(timesMs, values));
   // A gap needs a timestamp of its own for its `null`. It is offset by half a millisecond, which no real value has.
   const all = [...new Set([...timesMs, ...gaps.flatMap((own) => [...own])])].toSorted((left, right) => left - right);
-  const places = new Map(timesMs.map((ms, index) => [ms, index]));
+  const indexByTime = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
     // uPlot omits only the space around each `null`, so every timestamp in a gap needs one.
     return all.map((ms) => {
-      const value = values[places.get(ms) ?? -1] ?? undefined;
+      const value = values[indexByTime.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);
       return isInGap ? null : value;
     });
@@ -61,8 +61,8 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
 function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlySet<number> {
   const own = timesMs.filter((_ms, index) => typeof values[index] === 'number');
   const steps = own.slice(1).map((ms, index) => ms - (own[index] ?? ms));
-  const usualMs = steps.toSorted((left, right) => left - right)[(steps.length - 1) >> 1] ?? 0;
-  return new Set(own.filter((_ms, index) => (steps[index] ?? 0) > gapFactor * usualMs).map((ms) => ms + 0.5));
+  const medianMs = steps.toSorted((left, right) => left - right)[(steps.length - 1) >> 1] ?? 0;
+  return new Set(own.filter((_ms, index) => (steps[index] ?? 0) > gapFactor * medianMs).map((ms) => ms + 0.5));
 }
 
 /** Returns the indexes that get a dot: all values if there are few, or else those that no line touches. */

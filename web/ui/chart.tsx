@@ -46,10 +46,10 @@ export function LinesChart({ note, ...props }: PlotProps & { readonly note?: str
 }
 
 function Values({ title, data: { timesMs, lines } }: { title: string; data: Lines }): VNode {
-  const [wanted, setPage] = useState(0);
+  const [requestedPage, setPage] = useState(0);
   const rows = [...timesMs.keys()].filter((at) => lines.some(({ values }) => values[at] !== null)).toReversed();
   const pages = Math.ceil(rows.length / pageRows);
-  const page = Math.max(0, Math.min(wanted, pages - 1));
+  const page = Math.max(0, Math.min(requestedPage, pages - 1));
   const columns = lines.map(({ name, values }): Column<number> => [
     toVisible(name),
     (at) => readingToText(values[at] ?? undefined),

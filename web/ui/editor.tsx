@@ -68,11 +68,11 @@ interface ApplyProps {
 }
 
 /** Describes the stored version that the user would overwrite without having seen it, if any. */
-function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
+function findOverwrites({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
   if (began === undefined || before === (id === began.id ? began.text : '')) return [];
   if (id !== began.id) return [`${id} exists already. Your text replaces it.`];
-  const deed = before === '' ? 'deleted' : 'changed';
-  return [`Somebody has ${deed} ${id} since you began. Your text undoes that.`];
+  const verb = before === '' ? 'deleted' : 'changed';
+  return [`Somebody has ${verb} ${id} since you began. Your text undoes that.`];
 }
 
 /**
@@ -88,14 +88,14 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   }>();
   const [result, setResult] = useState('');
   const { isBusy, error, start } = useWork();
-  const [asked, setAsked] = useState('');
+  const [submittedText, setSubmittedText] = useState('');
   const review = async (): Promise<void> => {
     setResult('');
-    setAsked(text);
+    setSubmittedText(text);
     const changes = await post(`${area}/diff`, { text });
     const warning = (await findWarning?.(changes)) ?? '';
     if (changes.length === 0) setResult('The cluster has this text already.');
-    else setReviewed({ text, changes, warning, losses: changes.flatMap((change) => findLoss(change, began)) });
+    else setReviewed({ text, changes, warning, losses: changes.flatMap((change) => findOverwrites(change, began)) });
   };
   const { changes = [], losses = [] } = reviewed ?? {};
   const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
@@ -109,7 +109,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   };
   return (
     <footer class="stack">
-      <Notice text={asked === text ? error : ''} />
+      <Notice text={submittedText === text ? error : ''} />
       <Notice tone="good" text={result} />
       <div class="row end">
         {children}

@@ -50,11 +50,11 @@ export function Field({ name, label, hint, initial = '', choices, isRequired }: 
 
 /** Creates a `submit` handler that passes the form's values to the callback. */
 export function onSubmit(
-  take: (values: FormValues) => void,
+  handle: (values: FormValues) => void,
 ): (event: Event & { currentTarget: HTMLFormElement }) => void {
   return (event) => {
     event.preventDefault();
-    take(
+    handle(
       Object.fromEntries(
         [...new FormData(event.currentTarget)].flatMap(([name, value]) =>
           typeof value === 'string' ? [[name, value]] : [],
@@ -132,12 +132,12 @@ export function Dialog({
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const submit = (values: FormValues): void =>
     start(async () => {
-      const place = location.hash;
+      const hash = location.hash;
       await run(values);
       dialog.current?.close();
       // Refresh only if the view is unchanged. A new view loads its own data, and the old view's data may no longer
       // exist.
-      if (location.hash === place) refresh();
+      if (location.hash === hash) refresh();
     });
   return (
     <dialog ref={dialog} onClose={onClose} aria-label={label}>
@@ -166,7 +166,7 @@ export function Dialog({
 
 /** A button that opens a `Dialog`. The dialog uses the props from the time of the click, even if newer data arrives. */
 export function Action(props: ActionProps): VNode {
-  const [asked, setAsked] = useState<ActionProps>();
+  const [dialogProps, setDialogProps] = useState<ActionProps>();
   const button = useRef<HTMLButtonElement>(null);
   useLayoutEffect(() => {
     const own = button.current;
@@ -182,11 +182,11 @@ export function Action(props: ActionProps): VNode {
         ref={button}
         aria-haspopup="dialog"
         title={toVisible(props.question)}
-        onClick={() => setAsked(props)}
+        onClick={() => setDialogProps(props)}
       >
         {props.label}
       </button>
-      {asked !== undefined && <Dialog {...asked} onClose={() => setAsked(undefined)} />}
+      {dialogProps !== undefined && <Dialog {...dialogProps} onClose={() => setDialogProps(undefined)} />}
     </>
   );
 }

@@ -196,8 +196,8 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
       y: { range: (_plot, low, high) => findValueRange(low, high, latest.current) },
     },
     axes: [
-      { ...axis, size: 28, space: 80, values: (_plot, ticks) => timesToTexts(ticks) },
-      { ...axis, size: 56, space: 32, values: (plot, ticks) => toValueTexts(plot, ticks) },
+      { ...axis, size: 28, space: 80, values: (_plot, ticks) => timesToLabels(ticks) },
+      { ...axis, size: 56, space: 32, values: (plot, ticks) => toValueLabels(plot, ticks) },
     ],
     series: [{}, ...series],
     hooks: {
@@ -257,7 +257,7 @@ function findValueRange(
 
 const dayMs = 86_400_000;
 
-function timesToTexts(ticks: readonly number[]): string[] {
+function timesToLabels(ticks: readonly number[]): string[] {
   const stepMs = (ticks[1] ?? 0) - (ticks[0] ?? 0);
   return ticks.map((ms) => {
     const [date = '', time = ''] = new Date(ms).toLocaleString('sv').split(' ');
@@ -268,7 +268,7 @@ function timesToTexts(ticks: readonly number[]): string[] {
 }
 
 /** Formats ticks compactly, with more digits only if they would otherwise look equal. */
-function ticksToTexts(ticks: readonly number[]): string[] {
+function ticksToLabels(ticks: readonly number[]): string[] {
   const write = (maximumSignificantDigits: number): string[] =>
     ticks.map((tick) => tick.toLocaleString('en', { notation: 'compact', maximumSignificantDigits }));
   return new Set(write(5)).size === ticks.length ? write(5) : write(8);
@@ -278,7 +278,7 @@ function ticksToTexts(ticks: readonly number[]): string[] {
  * Formats the ticks of the value axis. If all values are integers, such as counts of alarms, fractional ticks get no
  * label.
  */
-function toValueTexts({ data }: uPlot, ticks: number[]): string[] {
+function toValueLabels({ data }: uPlot, ticks: number[]): string[] {
   const isWhole = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
-  return ticksToTexts(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));
+  return ticksToLabels(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));
 }

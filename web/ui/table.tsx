@@ -43,11 +43,11 @@ export function Table<T>({
   selection,
 }: TableProps<T>): VNode {
   const box = useRef<HTMLDivElement>(null);
-  const places = useRef(new Map<unknown, number>());
-  const placeOf = (row: T): number => places.current.get(keyOf?.(row)) ?? places.current.size;
+  const positions = useRef(new Map<unknown, number>());
+  const positionOf = (row: T): number => positions.current.get(keyOf?.(row)) ?? positions.current.size;
   const isHeld = keepsOrder && box.current?.matches(':hover, :focus-within') === true;
-  const rows = isHeld ? given.toSorted((left, right) => placeOf(left) - placeOf(right)) : given;
-  if (keepsOrder) places.current = new Map(rows.map((row, index) => [keyOf?.(row), index]));
+  const rows = isHeld ? given.toSorted((left, right) => positionOf(left) - positionOf(right)) : given;
+  if (keepsOrder) positions.current = new Map(rows.map((row, index) => [keyOf?.(row), index]));
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   const keyed = withKeys(columns.filter((column) => column !== false));
   const keys = selection === undefined ? [] : rows.map((row) => String(keyOf?.(row)));

@@ -45,7 +45,7 @@ function Result({ from, receivers, groups, responders }: Receivers): VNode {
   const nodes = [[...sure].join(', '), others.length > 0 ? `perhaps ${others.join(', ')}` : '']
     .filter(Boolean)
     .join(', and ');
-  const answer =
+  const respondersText =
     responders.length === 0
       ? 'Nobody answers requests on this topic.'
       : `Requests are answered on ${responders.join(', ')}.`;
@@ -53,7 +53,7 @@ function Result({ from, receivers, groups, responders }: Receivers): VNode {
     <>
       <Notice
         tone={nodes === '' ? 'warn' : 'info'}
-        text={`An event from ${from} would go to ${nodes || 'nobody'}. ${answer}`}
+        text={`An event from ${from} would go to ${nodes || 'nobody'}. ${respondersText}`}
       />
       <List title="Would receive it" rows={reached} />
       {groups.length > 0 && <Groups rows={groups} />}

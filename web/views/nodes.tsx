@@ -34,7 +34,7 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
             <Chart title="Published" note="Events per second" points={data.published} isFromZero />
             <Chart title="Between nodes" note="Copies per second" points={data.sent} isFromZero />
           </div>
-          <Agreement cluster={data} />
+          <MembershipMatrix cluster={data} />
         </>
       )}
     </Show>
@@ -81,7 +81,7 @@ function versionOf({ version, commit }: SampledNode): string | undefined {
 const columnsMax = 10;
 
 /** Shows each node's view of the members, and marks where it differs from the view of the node `by`. */
-function Agreement({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
+function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
   const own = new Map(nodes.map(({ name, status }) => [name, status]));
   const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));
   const isSmall = nodes.length <= columnsMax;

@@ -9,7 +9,7 @@ import { Pages, Table } from '../ui/table.js';
 import { Voters } from './voters.js';
 
 /** Labels and paths of the buttons that jump to well-known keys. */
-const places = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
+const shortcuts = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
 
 /** The voters and the keys of the registry. */
 export function Registry(props: ViewProps): VNode {
@@ -25,7 +25,7 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
   const loaded = useApi(address('registry', { path: parameter('path'), after: parameter('after'), stale: true }), 0);
   const tools = (
     <>
-      {Object.entries(places).map(([name, path]) => (
+      {Object.entries(shortcuts).map(([name, path]) => (
         <a key={name} class="button" aria-current={path === parameter('path')} href={linkTo('registry', { path })}>
           {name}
         </a>

@@ -74,7 +74,7 @@ function Clients({ mayChange }: { mayChange: boolean }): VNode {
           />
         )}
       </Show>
-      <Pages next={findLast(loaded.data)?.clientId} />
+      <Pages next={findCursorRow(loaded.data)?.clientId} />
     </Card>
   );
 }
@@ -125,7 +125,7 @@ function Retained({ mayChange }: { mayChange: boolean }): VNode {
           />
         )}
       </Show>
-      <Pages by="afterTopic" next={findLast(loaded.data)?.topic} />
+      <Pages by="afterTopic" next={findCursorRow(loaded.data)?.topic} />
     </Card>
   );
 }
@@ -182,6 +182,6 @@ function Denied({ mayChange }: { mayChange: boolean }): VNode {
 }
 
 /** Returns the last row as the cursor for the next page, or `undefined` if this is the last page. */
-function findLast<T>(page: Rows<T> | undefined): T | undefined {
+function findCursorRow<T>(page: Rows<T> | undefined): T | undefined {
   return page?.hasMore === true ? page.rows.at(-1) : undefined;
 }

@@ -18,7 +18,7 @@ type Position = readonly [x: number, y: number];
 
 const tones = { down: 'bad', slow: 'warn', suspect: 'warn', up: 'info' };
 /** Largest number of nodes for which the map is drawn. */
-const drawnMax = 16;
+const drawnNodesMax = 16;
 
 /** The Topology page: the links between the nodes, as a map and as a table. */
 export function Topology({ cluster }: ViewProps): VNode {
@@ -28,7 +28,7 @@ export function Topology({ cluster }: ViewProps): VNode {
         const lanes = readLanes(data);
         return (
           <>
-            {data.nodes.length <= drawnMax && (
+            {data.nodes.length <= drawnNodesMax && (
               <Card
                 title="Map"
                 note="A thicker line carries more events. An amber line holds events back, and a dashed one is down."

@@ -7,7 +7,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 export type Note = (text: string) => void;
 
 /** Derives a valid name that is not in `names` yet, and adds it to `names`. */
-export function drawName(given: string, names: Set<string>): string {
+export function allocateName(given: string, names: Set<string>): string {
   const stem = given.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
   let name = stem;
   for (let count = 2; names.has(name); count += 1) name = `${stem}-${count}`;

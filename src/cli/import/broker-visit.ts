@@ -11,7 +11,7 @@ import {
 import type { PublishPacket } from '../../io/mqtt/machine/packets.js';
 import type { Connection } from '../../io/transport/connections.js';
 
-export interface VisitDeps {
+export interface RetainedClientDeps {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** Name of the broker in error messages. It contains no password. */
@@ -23,10 +23,10 @@ export interface VisitDeps {
  * One connection to an MQTT broker, for reading or writing retained messages. Every asynchronous method rejects when
  * the connection fails.
  */
-export class BrokerVisit {
+export class RetainedClient {
   /** The messages that the broker has refused, or that were too large to read, each with the reason. */
   readonly failed: { readonly topic: string; readonly why: string }[] = [];
-  readonly #deps: VisitDeps;
+  readonly #deps: RetainedClientDeps;
   readonly #client: ClientConnection<string>;
   readonly #changes = new Listeners<void>();
   readonly #retained = new Map<string, ClientMessage>();
@@ -40,10 +40,10 @@ export class BrokerVisit {
   /** False if the broker has announced that it supports no retained messages, or only QoS 0. */
   mayRetain = true;
 
-  constructor(connection: Connection, deps: VisitDeps) {
+  constructor(connection: Connection, deps: RetainedClientDeps) {
     const { clock, name, login, signal } = deps;
     this.#deps = deps;
-    const limits = { login, answerMs, inFlightMax: 16, packetBytesMax: 64 * 1024 * 1024 };
+    const limits = { login, answerMs: responseTimeoutMs, inFlightMax: 16, packetBytesMax: 64 * 1024 * 1024 };
     this.#client = new ClientConnection<string>(clock, connection, limits, {
       connected: ({ properties }) => {
         this.mayRetain = properties.retainAvailable !== 0 && properties.qosMax !== 0;
@@ -141,7 +141,7 @@ export class BrokerVisit {
   /**
    * Waits until `holds` returns true or the connection fails. The client's state machine enforces the response timeout.
    */
-  async #until(holds: () => boolean, checkMs = answerMs): Promise<void> {
+  async #until(holds: () => boolean, checkMs = responseTimeoutMs): Promise<void> {
     this.#client.flush();
     while (this.#error === undefined && !holds()) {
       await waitFor(this.#deps.clock, checkMs, (wake) => this.#changes.add(wake));
@@ -155,5 +155,5 @@ export class BrokerVisit {
   }
 }
 
-const answerMs = 30_000;
+const responseTimeoutMs = 30_000;
 const bytesMax = 512 * 1024 * 1024;

@@ -11,7 +11,7 @@ import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import { readCertificates } from '../../io/tls/certificates.js';
 import { TcpConnections } from '../../io/transport/tcp-connections.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { BrokerVisit } from './broker-visit.js';
+import { RetainedClient } from './broker-visit.js';
 
 /** The arguments and flags of `scalebus retained copy`. */
 export interface CopyInput {
@@ -25,7 +25,7 @@ export interface CopyInput {
   readonly quietMs: number;
 }
 
-interface BrokerPlace {
+interface BrokerEndpoint {
   readonly address: Address;
   readonly isSecure: boolean;
   readonly user: string | undefined;
@@ -42,24 +42,28 @@ export async function copyRetained(work: CommandRuntime, input: CopyInput): Prom
     throw new ClusterError('invalid-topic', `--filter is ${wrong}; give a filter such as room/#`);
   }
   const filters = widestFilters(given);
-  const from = readPlace(input.from, work.variable('SCALEBUS_FROM_PASSWORD'));
-  const to = readPlace(input.to, work.variable('SCALEBUS_TO_PASSWORD'));
-  const visit = <Result>(place: BrokerPlace, use: (broker: BrokerVisit) => Promise<Result>): Promise<Result> =>
-    withVisit(place, { work, input }, use);
+  const from = readEndpoint(input.from, work.variable('SCALEBUS_FROM_PASSWORD'));
+  const to = readEndpoint(input.to, work.variable('SCALEBUS_TO_PASSWORD'));
+  const visit = <Result>(endpoint: BrokerEndpoint, use: (broker: RetainedClient) => Promise<Result>): Promise<Result> =>
+    withBroker(endpoint, { work, input }, use);
   const [found, unread] = await visit(from, async (one) => [await one.read(filters, quietMs), one.failed] as const);
   const counted = filters.includes('#') ? await visit(from, (one) => findCount(one, quietMs)) : undefined;
   // Read the target as late as possible, because devices that have already migrated keep writing to it.
   const known: Messages = replaces ? new Map() : await visit(to, (one) => one.read(filters, quietMs));
-  const wanted = [...found.values()].filter(({ topic }) => !known.has(topic));
+  const missing = [...found.values()].filter(({ topic }) => !known.has(topic));
   const refused = await visit(to, async (one) => {
     if (!one.mayRetain) throw new ClusterError('rejected', 'the target offers no retained messages at QoS 1');
-    await one.write(wanted);
+    await one.write(missing);
     return one.failed;
   });
-  const [copied, kept, failed] = [wanted.length - refused.length, found.size - wanted.length, [...unread, ...refused]];
-  work.print({ copied, kept, failed }, [
+  const [copied, skipped, failed] = [
+    missing.length - refused.length,
+    found.size - missing.length,
+    [...unread, ...refused],
+  ];
+  work.print({ copied, kept: skipped, failed }, [
     ...failed.map(({ topic, why }) => `not copied: ${topic}: ${why}`),
-    `retained messages copied: ${copied}${kept === 0 ? '' : `; kept as the target has them: ${kept}`}`,
+    `retained messages copied: ${copied}${skipped === 0 ? '' : `; kept as the target has them: ${skipped}`}`,
   ]);
   if (counted !== undefined && counted > found.size + unread.length) {
     const todo = 'the others begin with $, are hidden from this user, or were dropped; copy them with --filter';
@@ -72,7 +76,7 @@ export async function copyRetained(work: CommandRuntime, input: CopyInput): Prom
  * Returns the number of retained messages that a mosquitto broker reports, excluding its own in `$SYS`. Returns
  * `undefined` for other brokers, or if `$SYS` cannot be read.
  */
-async function findCount(broker: BrokerVisit, quietMs: number): Promise<number | undefined> {
+async function findCount(broker: RetainedClient, quietMs: number): Promise<number | undefined> {
   try {
     const own = await broker.read(['$SYS/#'], quietMs);
     const [version, count] = ['version', 'retained messages/count'].map((name) => {
@@ -89,7 +93,7 @@ async function findCount(broker: BrokerVisit, quietMs: number): Promise<number |
   }
 }
 
-function readPlace(url: string, variable: string | undefined): BrokerPlace {
+function readEndpoint(url: string, variable: string | undefined): BrokerEndpoint {
   const [, scheme, user, password, host = ''] =
     /^(?:(mqtts?):\/\/)?(?:([^:/]*)(?::(.*))?@)?([^@/]+)\/?$/.exec(url) ?? [];
   const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
@@ -110,16 +114,16 @@ function readPlace(url: string, variable: string | undefined): BrokerPlace {
  * Connects to a broker while `use` runs. It tries MQTT 5 first, which carries message properties and reports refusals,
  * and falls back to 3.1.1.
  */
-async function withVisit<Result>(
-  { address, isSecure, user, password }: BrokerPlace,
+async function withBroker<Result>(
+  { address, isSecure, user, password }: BrokerEndpoint,
   { work, input: { ca, cert, certKey: key } }: { readonly work: CommandRuntime; readonly input: CopyInput },
-  use: (broker: BrokerVisit) => Promise<Result>,
+  use: (broker: RetainedClient) => Promise<Result>,
 ): Promise<Result> {
   const clock = holdProcess(new NodeClock());
   const dialer = isSecure
     ? createTlsDialer(clock, await readCertificates(withoutUndefined({ ca, cert, key })))
     : new TcpConnections({ clock });
-  const open = async (level: 4 | 5): Promise<BrokerVisit> => {
+  const open = async (level: 4 | 5): Promise<RetainedClient> => {
     const secret = password === undefined ? undefined : textToBytes(password);
     const clientId = `${copierIdPrefix}${process.pid}`;
     const login = {
@@ -133,7 +137,7 @@ async function withVisit<Result>(
       properties: {},
     };
     const connection = await dialer.dial(address, { timeoutMs: 10_000 });
-    const broker = new BrokerVisit(connection, {
+    const broker = new RetainedClient(connection, {
       clock,
       signal: work.terminal.signal,
       name: addressToText(address),

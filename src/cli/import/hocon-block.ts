@@ -1,6 +1,6 @@
 import { ClusterError } from '../../base/errors.js';
 import type { HoconObject, HoconValue } from './hocon.js';
-import type { LeftOut } from './import-format.js';
+import type { SkippedSetting } from './import-format.js';
 
 /**
  * Typed access to an object of a HOCON file. It tracks which fields were read, so that the import can report the others
@@ -12,7 +12,7 @@ export class HoconBlock {
   readonly #fields: HoconObject;
   readonly #read = new Set<string>();
   readonly #inner: HoconBlock[] = [];
-  readonly #leftOut: LeftOut[] = [];
+  readonly #skipped: SkippedSetting[] = [];
 
   constructor(file: string, path: string, fields: HoconObject) {
     this.#file = file;
@@ -31,11 +31,11 @@ export class HoconBlock {
     return content === '' ? undefined : content;
   }
 
-  number(name: string, least: number, most: number): number | undefined {
+  number(name: string, min: number, max: number): number | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
-    if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
-    throw this.createError(name, `an integer from ${least} to ${most}`);
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+    throw this.createError(name, `an integer from ${min} to ${max}`);
   }
 
   flag(name: string): boolean | undefined {
@@ -80,7 +80,7 @@ export class HoconBlock {
   /** Reports a field as skipped, if the block has it. */
   skip(name: string, why: string): void {
     const line = this.#take(name)?.line;
-    if (line !== undefined) this.#leftOut.push({ file: this.#file, line, option: this.#path + name, why });
+    if (line !== undefined) this.#skipped.push({ file: this.#file, line, option: this.#path + name, why });
   }
 
   /** Skips the whole block, and reports only the field `name`, which is the cause. */
@@ -93,9 +93,9 @@ export class HoconBlock {
    * Lists all skipped fields, including those of nested blocks. `findReason` gets the path of each field that was never
    * read.
    */
-  listSkipped(findReason: (name: string) => string): readonly LeftOut[] {
+  listSkipped(findReason: (name: string) => string): readonly SkippedSetting[] {
     for (const name of this.names()) if (!this.#read.has(name)) this.skip(name, findReason(this.#path + name));
-    return [...this.#leftOut, ...this.#inner.flatMap((block) => block.listSkipped(findReason))];
+    return [...this.#skipped, ...this.#inner.flatMap((block) => block.listSkipped(findReason))];
   }
 
   createError(name: string, expected: string): ClusterError {

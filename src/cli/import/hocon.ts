@@ -43,7 +43,7 @@ class HoconReader {
 
   readFile(): HoconObject {
     const object = this.#readFields(0, this.#skip('{') ? '}' : undefined);
-    if (this.#peek() !== undefined) throw this.#fault('the end of the file');
+    if (this.#peek() !== undefined) throw this.#syntaxError('the end of the file');
     return object;
   }
 
@@ -54,7 +54,8 @@ class HoconReader {
       const line = this.#line;
       const [first, ...inner] = this.#readPath(depth);
       const hasSign = this.#skip('=') || this.#skip(':');
-      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? '')) throw this.#fault('= or {');
+      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? ''))
+        throw this.#syntaxError('= or {');
       let value = { line, content: this.#readValue(depth + 1 + inner.length).content };
       for (const name of inner.toReversed()) value = { line, content: new Map([[name, value]]) };
       merge(object, first, value);
@@ -70,12 +71,13 @@ class HoconReader {
 
   #readKey(): string {
     const key = this.#readQuoted() ?? this.#take(bareKey);
-    if (key === undefined) throw this.#fault(this.#peek() === undefined ? 'a closing }' : 'the name of a setting');
+    if (key === undefined)
+      throw this.#syntaxError(this.#peek() === undefined ? 'a closing }' : 'the name of a setting');
     return key;
   }
 
   #readValue(depth: number): HoconValue {
-    if (depth > depthMax) throw this.#fault(`at most ${depthMax} levels`);
+    if (depth > depthMax) throw this.#syntaxError(`at most ${depthMax} levels`);
     if (this.#skip('{')) return { line: this.#line, content: this.#readFields(depth, '}') };
     const line = this.#line;
     if (this.#skip('[')) {
@@ -89,10 +91,11 @@ class HoconReader {
   #readBare(): string {
     const start = this.#at;
     const [text] = this.#take(bareValue)?.split(/\s\/\//, 1) ?? [];
-    if (text === undefined) throw this.#fault('a value');
+    if (text === undefined) throw this.#syntaxError('a value');
     this.#at = start + text.length;
-    if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#fault('quotes around a topic with #');
-    if (/\s=|\s\w+=/.test(text)) throw this.#fault('a comma between two settings, or quotes around a string with =');
+    if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#syntaxError('quotes around a topic with #');
+    if (/\s=|\s\w+=/.test(text))
+      throw this.#syntaxError('a comma between two settings, or quotes around a string with =');
     return text.trim();
   }
 
@@ -125,7 +128,7 @@ class HoconReader {
     return found;
   }
 
-  #fault(expected: string): ClusterError {
+  #syntaxError(expected: string): ClusterError {
     return new ClusterError('invalid-options', `${this.#source.path}:${this.#line}: expected ${expected}`);
   }
 }

@@ -60,8 +60,8 @@ function formatError(why: string): ClusterError {
 
 const diskFiles: SourceFiles = {
   read: (path) => readFiles([path], (text) => ({ path, text })),
-  list: (folder) =>
-    readdir(folder).catch((cause: unknown) => {
-      throw new ClusterError('invalid-options', `${folder} cannot be read: ${errorText(cause)}`, { cause });
+  list: (directory) =>
+    readdir(directory).catch((cause: unknown) => {
+      throw new ClusterError('invalid-options', `${directory} cannot be read: ${errorText(cause)}`, { cause });
     }),
 };

@@ -5,7 +5,7 @@ export interface ImportFormat {
   /** Detects whether a file has this format. Used only without `--as`. */
   recognizes(source: SourceFile): boolean;
   /** Converts a file. Throws `invalid-options` with the file and line of an error. */
-  convert(source: SourceFile, files: SourceFiles): Promise<Imported>;
+  convert(source: SourceFile, files: SourceFiles): Promise<ImportResult>;
 }
 
 /** A file with its absolute path. */
@@ -18,11 +18,11 @@ export interface SourceFile {
 export interface SourceFiles {
   read(path: string): Promise<SourceFile>;
   /** Lists the names in a directory. */
-  list(folder: string): Promise<readonly string[]>;
+  list(directory: string): Promise<readonly string[]>;
 }
 
 /** A setting that the import has skipped. It never contains the value, which may be a secret. */
-export interface LeftOut {
+export interface SkippedSetting {
   readonly file: string;
   readonly line: number;
   readonly option: string;
@@ -30,10 +30,10 @@ export interface LeftOut {
 }
 
 /** The result of an import. */
-export interface Imported {
+export interface ImportResult {
   /** The YAML documents of each output file, by file name. */
   readonly files: ReadonlyMap<string, readonly object[]>;
-  readonly leftOut: readonly LeftOut[];
+  readonly leftOut: readonly SkippedSetting[];
   /** Notes on what the user must know or do. */
   readonly notes: readonly string[];
 }

@@ -1,7 +1,7 @@
 import { addressToText, findAddress } from '../../base/address.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
+import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 
 /**
@@ -16,7 +16,7 @@ export function convertBridge(section: ConfSection, names: Set<string>, note: No
     section.skip(`its bridge ${usesKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
     return undefined;
   }
-  const name = drawName(section.take('connection')?.value() ?? '', names);
+  const name = allocateName(section.take('connection')?.value() ?? '', names);
   const tls = readTls(section, name, note);
   const [server, ...others] = readServers(addresses, tls === undefined ? 'mqtt' : 'mqtts');
   const retain = section.take('bridge_outgoing_retain')?.flag() === false ? { retain: false } : {};
@@ -57,13 +57,13 @@ function readRoute(line: ConfLine): readonly { readonly direction: string; reado
   if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
     throw line.createError('a topic filter, and prefixes without wildcards');
   }
-  const why = findRouteFault(localTopic, remoteTopic);
+  const why = findRouteError(localTopic, remoteTopic);
   if (why === undefined) return [{ direction, item: { localTopic, remoteTopic, qos } }];
   line.skip(why);
   return [];
 }
 
-function findRouteFault(localTopic: string, remoteTopic: string): string | undefined {
+function findRouteError(localTopic: string, remoteTopic: string): string | undefined {
   if (localTopic.startsWith('$SYS/')) return 'bridges do not carry the topics below $SYS of their own broker';
   if (/[{}]/.test(localTopic + remoteTopic)) return 'a brace in a topic would begin an expression';
   const areFilters = [localTopic, remoteTopic].every((topic) => parseFilter(topic)?.filter === topic);

@@ -2,7 +2,7 @@ import { basename } from 'node:path';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { readLines } from '../../features/broker/access/file-lines.js';
-import type { Imported, ImportFormat } from './import-format.js';
+import type { ImportResult, ImportFormat } from './import-format.js';
 import { convertBridge } from './mosquitto-bridge.js';
 import { type ConfLine, ConfSection, readConfLines } from './mosquitto-lines.js';
 import { convertListener, type ImportedListener } from './mosquitto-listener.js';
@@ -25,7 +25,7 @@ interface Sections {
   readonly isPerListener: boolean;
 }
 
-function convert(lines: readonly ConfLine[]): Imported {
+function convert(lines: readonly ConfLine[]): ImportResult {
   const notes = new Set<string>();
   const note = (text: string): void => void notes.add(text);
   const sections = toSections(lines);
@@ -38,7 +38,7 @@ function convert(lines: readonly ConfLine[]): Imported {
   const isPersistent = all.take('persistence')?.flag() === true;
   const mqttBroker = withoutUndefined({
     ...toListen(listeners, note),
-    ...likeMosquitto,
+    ...mosquittoDefaults,
     ...readListenerLimits(listeners, isPerListener ? undefined : all),
     ...readQueues(all),
     ...readSizes(all, note),
@@ -68,7 +68,13 @@ function convert(lines: readonly ConfLine[]): Imported {
 }
 
 /** Broker options for which mosquitto's behaviour differs from our defaults. */
-const likeMosquitto = { devices: false, p2p: false, delayed: false, whenFull: 'drop-newest', forbiddenWill: 'drop' };
+const mosquittoDefaults = {
+  devices: false,
+  p2p: false,
+  delayed: false,
+  whenFull: 'drop-newest',
+  forbiddenWill: 'drop',
+};
 
 function toSections(lines: readonly ConfLine[]): Sections {
   const all = new ConfSection();
@@ -152,11 +158,11 @@ function readQueues(all: ConfSection): object {
 }
 
 function readSizes(all: ConfSection, note: (text: string) => void): object {
-  const payload = all.take('message_size_limit')?.number(0, packetBytesMost);
+  const payload = all.take('message_size_limit')?.number(0, packetBytesMax);
   const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
   const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
   if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
-  return { packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMost), payloadMax: payload };
+  return { packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMax), payloadMax: payload };
 }
 
 function readPeriods(all: ConfSection): object {
@@ -168,7 +174,7 @@ function readPeriods(all: ConfSection): object {
   };
 }
 
-const packetBytesMost = 268_435_455;
+const packetBytesMax = 268_435_455;
 
 function readExpiry(line: ConfLine | undefined): string | number {
   if (line === undefined) return -1;

@@ -1,7 +1,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { ClusterError } from '../../base/errors.js';
 import { readLines } from '../../features/broker/access/file-lines.js';
-import type { LeftOut, SourceFile, SourceFiles } from './import-format.js';
+import type { SkippedSetting, SourceFile, SourceFiles } from './import-format.js';
 
 /** One option of a mosquitto.conf. Each method that reads its value throws `invalid-options` with the file and line. */
 export class ConfLine {
@@ -11,7 +11,7 @@ export class ConfLine {
   readonly #file: string;
   readonly #number: number;
   /** Base directory of relative paths. */
-  readonly #folder: string;
+  readonly #directory: string;
   /** Whether the line was converted or skipped. Undefined until a converter has decided. */
   outcome: 'taken' | { readonly why: string } | undefined;
 
@@ -20,7 +20,7 @@ export class ConfLine {
     this.text = content.slice(this.option.length).trim();
     this.#file = place.file;
     this.#number = place.number;
-    this.#folder = place.folder;
+    this.#directory = place.folder;
   }
 
   /**
@@ -42,10 +42,10 @@ export class ConfLine {
     return ['true', '1'].includes(this.choice('true', 'false', '1', '0'));
   }
 
-  number(least: number, most = 0xffff_ffff, at = 0): number {
+  number(min: number, max = 0xffff_ffff, at = 0): number {
     const word = this.words[at] ?? '';
-    if (/^-?\d+$/.test(word) && Number(word) >= least && Number(word) <= most) return Number(word);
-    throw this.createError(`an integer from ${least} to ${most}`);
+    if (/^-?\d+$/.test(word) && Number(word) >= min && Number(word) <= max) return Number(word);
+    throw this.createError(`an integer from ${min} to ${max}`);
   }
 
   /** Returns the whole rest of the line, which is how mosquitto reads names and paths. */
@@ -55,14 +55,14 @@ export class ConfLine {
   }
 
   path(text = this.value()): string {
-    return resolve(this.#folder, text);
+    return resolve(this.#directory, text);
   }
 
   skip(why: string): void {
     this.outcome = { why };
   }
 
-  toSkipped(why: string): LeftOut {
+  toSkipped(why: string): SkippedSetting {
     // Do not print a line that does not start like an option: it may be the second half of a password.
     const option = /^[a-z][a-z\d_.]{0,63}$/.test(this.option) ? this.option : 'this line';
     return { file: this.#file, line: this.#number, option, why };
@@ -95,9 +95,9 @@ export class ConfSection {
 
 /** Reads the lines of a file, and expands each `include_dir` in place. */
 export async function readConfLines(source: SourceFile, files: SourceFiles): Promise<readonly ConfLine[]> {
-  const folder = dirname(source.path);
+  const directory = dirname(source.path);
   const toLines = ({ path: file, text }: SourceFile): ConfLine[] =>
-    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, folder }));
+    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, folder: directory }));
   const lines: ConfLine[] = [];
   for (const line of toLines(source)) {
     if (line.option !== 'include_dir') {

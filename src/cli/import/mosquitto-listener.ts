@@ -137,9 +137,9 @@ function readLogins(
 ): object {
   const file = shared.take('password_file')?.path();
   const anonymous = shared.take('allow_anonymous');
-  const isWanted = anonymous?.flag() ?? isLocalOnly;
-  if (hasPlugin && isWanted) anonymous?.skip('the plugin that limited such clients is missing');
-  const open = isWanted && !hasPlugin ? { allowAnonymous: true } : undefined;
+  const allowsAnonymous = anonymous?.flag() ?? isLocalOnly;
+  if (hasPlugin && allowsAnonymous) anonymous?.skip('the plugin that limited such clients is missing');
+  const open = allowsAnonymous && !hasPlugin ? { allowAnonymous: true } : undefined;
   if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...open };
   if (open !== undefined) return open;
   note('a listener has neither passwords nor anonymous clients, so it admits only accounts; see scalebus account add');

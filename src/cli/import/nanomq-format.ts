@@ -2,10 +2,10 @@ import { dirname, resolve } from 'node:path';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
+import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import { HoconBlock } from './hocon-block.js';
 import { readHocon } from './hocon.js';
-import type { Imported, ImportFormat, SourceFile } from './import-format.js';
+import type { ImportResult, ImportFormat, SourceFile } from './import-format.js';
 
 /** Imports the MQTT bridges of a NanoMQ config file in HOCON. */
 export const nanomqFormat: ImportFormat = {
@@ -29,7 +29,7 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   [/\.transparent$/, 'subscriptions of clients are not passed on; list the topics in subscription'],
 ];
 
-function convert(source: SourceFile): Imported {
+function convert(source: SourceFile): ImportResult {
   const notes = new Set<string>();
   const top = new HoconBlock(source.path, '', readHocon(source));
   const all = top.block('bridges')?.block('mqtt');
@@ -40,7 +40,7 @@ function convert(source: SourceFile): Imported {
   }
   const names = new Set<string>();
   const bridges = listBridges(all).flatMap(([given, block]) => {
-    const name = drawName(given || 'bridge', names);
+    const name = allocateName(given || 'bridge', names);
     return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
   });
   if (bridges.length > 0) {

@@ -4,7 +4,7 @@ import { defineCommand, defineGroup, defineNodeCommand } from '../../host/comman
 import { anyText, flag } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';
 import { apply, diff } from '../../state/resources/api/resource-changes.js';
-import { rightFlags } from './login-commands.js';
+import { permissionFlags } from './login-commands.js';
 
 /** The commands that set passwords. */
 export const accountCommands: readonly Entry[] = [
@@ -14,7 +14,7 @@ export const accountCommands: readonly Entry[] = [
     summary: 'create an account; its password comes from a prompt or standard input',
     flags: fields({
       roles: flag('--role <NAME>', 'role to assign; can be repeated', list(anyText)),
-      ...rightFlags,
+      ...permissionFlags,
       devices: flag('--device <SELECTOR>', 'limit it to these devices, such as boiler/*', list(anyText)),
     }),
     run: async ({ terminal, call, print }, input) => {

@@ -34,13 +34,13 @@ export class ConsoleClient {
    * Sends a GET, or a POST if there is a body, to a path below `api/`. The response is trusted to have the type of its
    * operation.
    */
-  request<Answer>(path: string, body: object | undefined, timeoutMs: number): Promise<Answer>;
+  request<Result>(path: string, body: object | undefined, timeoutMs: number): Promise<Result>;
   async request(path: string, body: object | undefined, timeoutMs: number): Promise<unknown> {
-    const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs) + graceMs, waitMaxMs));
+    const timeout = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs) + graceMs, waitMaxMs));
     try {
-      return await this.#readJson(await this.#send(path, body, late));
+      return await this.#readJson(await this.#send(path, body, timeout));
     } catch (cause) {
-      if (!late.aborted) throw ClusterError.from(cause, 'link-lost');
+      if (!timeout.aborted) throw ClusterError.from(cause, 'link-lost');
       throw new ClusterError('deadline-exceeded', `${this.#url} has not answered in ${timeoutMs} ms`, { cause });
     }
   }

@@ -12,16 +12,16 @@ import type { Login } from './saved-login.js';
 export function connectConsole(
   login: Login,
   terminal: Pick<Terminal, 'env' | 'signal'>,
-  usualMs: number,
+  defaultTimeoutMs: number,
 ): Promise<GuestNode>;
 export async function connectConsole(
   login: Login,
   terminal: Pick<Terminal, 'env' | 'signal'>,
-  usualMs: number,
+  defaultTimeoutMs: number,
 ): Promise<object> {
   const client = openClient(login, terminal);
   const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
-  const decode = (answer: unknown): unknown => codec.decode(base64ToBytes(String(readField(answer, 'base64'))));
+  const decode = (response: unknown): unknown => codec.decode(base64ToBytes(String(readField(response, 'base64'))));
   const toCall = (service: string, method: string, input: unknown): object => ({
     service,
     method,
@@ -33,7 +33,7 @@ export async function connectConsole(
     input: unknown,
     options: GuestCallOptions = {},
   ): Promise<unknown> => {
-    const { node, timeoutMs = usualMs } = options;
+    const { node, timeoutMs = defaultTimeoutMs } = options;
     return decode(await client.request('relay', { ...toCall(service, method, input), node, timeoutMs }, timeoutMs));
   };
   async function* follow(call: object, signal?: AbortSignal): AsyncIterable<unknown> {
@@ -41,20 +41,21 @@ export async function connectConsole(
   }
   const own = guestContract.name;
   // Behind a load balancer the next request may reach another node, so later calls name this node explicitly.
-  const { node } = (await client.request<{ readonly node: string } | null>('session', undefined, usualMs)) ?? {};
-  const askHost = (method: string, input?: unknown, waitMs = usualMs): Promise<unknown> =>
+  const { node } =
+    (await client.request<{ readonly node: string } | null>('session', undefined, defaultTimeoutMs)) ?? {};
+  const callHost = (method: string, input?: unknown, waitMs = defaultTimeoutMs): Promise<unknown> =>
     invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
   const followHost = (method: string, input: unknown, signal?: AbortSignal): AsyncIterable<unknown> =>
     follow({ ...toCall(own, method, input), node }, signal);
   return {
-    host: await askHost('host'),
-    members: () => askHost('members'),
-    instances: (service) => askHost('instances', { service }),
-    explain: (topic) => askHost('explain', { topic }),
-    stats: () => askHost('stats'),
-    publish: (topic, value, options) => askHost('publish', { topic, value, ...options }),
+    host: await callHost('host'),
+    members: () => callHost('members'),
+    instances: (service) => callHost('instances', { service }),
+    explain: (topic) => callHost('explain', { topic }),
+    stats: () => callHost('stats'),
+    publish: (topic, value, options) => callHost('publish', { topic, value, ...options }),
     request: (topic, value, options) =>
-      askHost('request', { topic, value, ...options }, (options?.timeoutMs ?? usualMs) + 500),
+      callHost('request', { topic, value, ...options }, (options?.timeoutMs ?? defaultTimeoutMs) + 500),
     requestMany: (topic, value, options) => followHost('requestMany', { topic, value, ...options }),
     subscribe: (patterns, { group, signal } = {}) => followHost('subscribe', { patterns, group }, signal),
     tap: (pattern, { sample = 1, signal } = {}) => followHost('tap', { pattern, sample }, signal),

@@ -13,15 +13,15 @@ import {
 import { anyText, flag, json } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
-import { loginPath, readLogin, saveLogin, toConsoleUrl, usualConsole } from './saved-login.js';
+import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.js';
 
 type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };
 
-const answerMs = 15_000;
+const requestTimeoutMs = 15_000;
 const many = list(anyText);
 
 /** The flags that grant permissions. */
-export const rightFlags = {
+export const permissionFlags = {
   view: flag('--view <AREA>', 'area that it may view, or *; can be repeated, like the other permissions', many),
   manage: flag('--manage <AREA>', 'area that it may change, or *', many),
   publish: flag('--publish <PATTERN>', 'topics that it may publish on', many),
@@ -47,7 +47,7 @@ export const loginCommands: readonly Entry[] = [
       lifeMs: flag('--expires <TIME>', 'time until the login expires', duration({ defaultValue: '12h' })),
       json,
     }),
-    run: (work, { url = usualConsole, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
+    run: (work, { url = defaultConsoleUrl, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
   }),
   defineLocalCommand({ usage: 'logout', summary: 'revoke the token of the login, and delete its file', run: logOut }),
   defineGroup('token', 'create and revoke API tokens for scripts'),
@@ -56,10 +56,10 @@ export const loginCommands: readonly Entry[] = [
     summary: 'create and print a token; without permission flags, it has all your permissions',
     flags: fields({
       lifeMs: flag('--expires <TIME>', 'time until the token expires', duration({ defaultValue: '30d' })),
-      ...rightFlags,
+      ...permissionFlags,
     }),
-    run: async (work, { label, lifeMs, ...rights }) => {
-      const wish = { label, lifeMs, ...(Object.keys(rights).length > 0 && { rights }) };
+    run: async (work, { label, lifeMs, ...permissions }) => {
+      const request = { label, lifeMs, ...(Object.keys(permissions).length > 0 && { rights: permissions }) };
       // A script has no password. The token that it creates expires with the script's own token.
       const isPerson = work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
       const password = isPerson ? await work.terminal.readSecret('Your password') : undefined;
@@ -67,13 +67,13 @@ export const loginCommands: readonly Entry[] = [
         const remedy = 'type it at the prompt, or pipe it to standard input';
         throw new ClusterError('invalid-options', `token create needs the password of your account: ${remedy}`);
       }
-      const made = await work.requestConsole<NewToken>('tokens/create', { ...wish, password });
-      work.print(made, made.token);
-      for (const right of made.missingRights ?? []) {
-        work.terminal.note(`warning: --${right} has no effect until ${made.user} has that permission too`);
+      const created = await work.requestConsole<NewToken>('tokens/create', { ...request, password });
+      work.print(created, created.token);
+      for (const permission of created.missingRights ?? []) {
+        work.terminal.note(`warning: --${permission} has no effect until ${created.user} has that permission too`);
       }
-      const early = made.parent === undefined ? '' : `, or with token ${made.parent}`;
-      work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}${early}; it is not shown again`);
+      const early = created.parent === undefined ? '' : `, or with token ${created.parent}`;
+      work.hint(`token ${created.id} ends at ${timeToText(created.expiresMs)}${early}; it is not shown again`);
     },
   }),
   defineNodeCommand({
@@ -93,13 +93,22 @@ export const loginCommands: readonly Entry[] = [
   }),
 ];
 
-async function logIn({ terminal, print }: CommandRuntime, url: string, user: string, lifeMs: number): Promise<void> {
+async function logIn(
+  { terminal, print }: CommandRuntime,
+  url: string,
+  user: string,
+  lifetimeMs: number,
+): Promise<void> {
   const path = loginPath(terminal.env);
   checkEncrypted(url, terminal.env);
   const password = await terminal.readSecret(`Password of ${user}`);
   const basic = `Basic ${btoa(String.fromCharCode(...textToBytes(`${user}:${password}`)))}`;
   const client = new ConsoleClient(url, basic, terminal);
-  const { token, ...info } = await client.request<NewToken>('tokens/create', { label: 'login', lifeMs }, answerMs);
+  const { token, ...info } = await client.request<NewToken>(
+    'tokens/create',
+    { label: 'login', lifeMs: lifetimeMs },
+    requestTimeoutMs,
+  );
   saveLogin(path, { url, token });
   print({ url, ...info }, `logged in at ${url} as ${user}, until ${timeToText(info.expiresMs)}`);
 }
@@ -112,7 +121,7 @@ async function logOut({ terminal }: CommandRuntime): Promise<void> {
   const login = readLogin(terminal.env);
   if (login === undefined) return terminal.note('nobody is logged in');
   try {
-    await openClient(login, terminal).request('tokens/revoke', { id: idOf(login.token) }, answerMs);
+    await openClient(login, terminal).request('tokens/revoke', { id: idOf(login.token) }, requestTimeoutMs);
   } catch (error) {
     // An unauthorized token has already expired or been revoked.
     if (readField(error, 'code') !== 'unauthorized') throw error;
@@ -126,6 +135,6 @@ function idOf(tokenOrId: string): string {
 }
 
 function tokenToLine({ id, user, label, expiresMs, rights }: TokenInfo): string {
-  const own = rights && Object.entries(rights).map(([right, names]) => `${right} ${String(names)}`);
+  const own = rights && Object.entries(rights).map(([permission, names]) => `${permission} ${String(names)}`);
   return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${own?.join('; ') ?? 'all permissions of the user'}`;
 }

@@ -13,12 +13,12 @@ export async function readSecret(prompt: string, isNew: boolean, interrupt: () =
     piped ??= text(process.stdin).then((all) => all.split(/\r?\n/));
     return (await piped).shift() ?? '';
   }
-  const secret = await askHidden(prompt, interrupt);
-  if (!isNew || secret === (await askHidden('The same again', interrupt))) return secret;
+  const secret = await promptHidden(prompt, interrupt);
+  if (!isNew || secret === (await promptHidden('The same again', interrupt))) return secret;
   throw new ClusterError('invalid-options', 'the two passwords differ');
 }
 
-async function askHidden(prompt: string, interrupt: () => void): Promise<string> {
+async function promptHidden(prompt: string, interrupt: () => void): Promise<string> {
   // Without an output stream, readline does not echo the input.
   const lines = createInterface({ input: process.stdin, terminal: true, historySize: 0 });
   process.stderr.write(`${prompt}: `);

@@ -13,7 +13,7 @@ export interface Login {
 }
 
 /** Default URL of a console. */
-export const usualConsole = 'http://127.0.0.1:7780/';
+export const defaultConsoleUrl = 'http://127.0.0.1:7780/';
 
 /**
  * Returns the login that a command uses, or `undefined` if it connects to the cluster port. A saved token is sent only
@@ -30,7 +30,7 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
   // A certificate, like the key, is a credential for the cluster port.
   const isForPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
   if (token === undefined) return isForPort ? undefined : readLogin(env);
-  if (node === undefined) return { url: usualConsole, token };
+  if (node === undefined) return { url: defaultConsoleUrl, token };
   throw new ClusterError(
     'invalid-options',
     'with SCALEBUS_TOKEN, give the URL of a console as --node or SCALEBUS_NODE',
@@ -75,8 +75,8 @@ export function saveLogin(path: string, login: Login): void {
 
 function findPath(env: Variables): string | undefined {
   const home = readVariable(env, 'HOME') ?? readVariable(env, 'USERPROFILE');
-  const folder = readVariable(env, 'XDG_CONFIG_HOME') ?? (home === undefined ? undefined : join(home, '.config'));
-  return folder === undefined ? undefined : join(folder, 'scalebus', 'login.json');
+  const directory = readVariable(env, 'XDG_CONFIG_HOME') ?? (home === undefined ? undefined : join(home, '.config'));
+  return directory === undefined ? undefined : join(directory, 'scalebus', 'login.json');
 }
 
 function parseLogin(text: string): unknown {

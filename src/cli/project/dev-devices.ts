@@ -33,7 +33,7 @@ export class DevDevices {
   readonly #password = randomBytes(16).toString('hex');
   readonly #running: DeviceSimulation[] = [];
   /** Fingerprint of the file, brokers and products from which the running devices were created. */
-  #source = '';
+  #fingerprint = '';
 
   /**
    * Starts the devices, or restarts them if their file, their product or the brokers have changed. If the file has an
@@ -49,7 +49,7 @@ export class DevDevices {
       throw new ClusterError('not-found', `${layout.simulation}: the cluster has no product ${fleet.product}`);
     });
     const source = toJson([stamp, brokers, plans.map(({ product }) => product)]);
-    if (source === this.#source) return;
+    if (source === this.#fingerprint) return;
     if (plans.length > 0 && brokers.length === 0) {
       throw new ClusterError('invalid-options', 'simulated devices need a node with mqtt and without TLS');
     }
@@ -72,11 +72,11 @@ export class DevDevices {
       await simulation.online({ timeoutMs: 20_000 });
       terminal.line(`${devices.length} simulated devices of ${name} are online`);
     }
-    this.#source = source;
+    this.#fingerprint = source;
   }
 
   async stop(): Promise<void> {
-    this.#source = '';
+    this.#fingerprint = '';
     await Promise.all(this.#running.splice(0).map((simulation) => simulation.stop()));
   }
 }

@@ -11,14 +11,14 @@ import { checkInProcess, NodeProcess } from './node-process.js';
 
 /** Delay before a node that has exited is restarted. It is long enough to see what the other nodes do without it. */
 const restartMs = 15_000;
-const askMaxMs = 30_000;
+const requestTimeoutMs = 30_000;
 
 /** The node processes of `scalebus dev`. */
 export class DevNodes {
   readonly #terminal: Terminal;
   /** The processes by config file. */
   readonly #nodes = new Map<string, NodeProcess>();
-  #startsUntilMs = 0;
+  #startingUntilMs = 0;
   #isStopped = false;
 
   constructor(terminal: Terminal) {
@@ -35,7 +35,7 @@ export class DevNodes {
 
   /** True shortly after a node has started, when its resources may still be waiting for other nodes. */
   get isStarting(): boolean {
-    return this.#terminal.clock.now() < this.#startsUntilMs;
+    return this.#terminal.clock.now() < this.#startingUntilMs;
   }
 
   /** Starts the nodes. It starts none if a file has an error or a port is taken. */
@@ -72,7 +72,11 @@ export class DevNodes {
     // Hide the user's login and variables, which may belong to another cluster.
     const terminal = { ...this.#terminal, env: {} };
     const connect: typeof connectGuest = (options) => connectGuest({ ...options, ...withoutUndefined({ key, tls }) });
-    await createWork({ terminal, connect }, { node: node.address, timeoutMs: askMaxMs, json: false }, []).connect(run);
+    await createWork(
+      { terminal, connect },
+      { node: node.address, timeoutMs: requestTimeoutMs, json: false },
+      [],
+    ).connect(run);
   }
 
   async stop(): Promise<void> {
@@ -85,7 +89,7 @@ export class DevNodes {
     const node = new NodeProcess(plan, this.#terminal);
     this.#nodes.set(plan.file, node);
     await node.ready();
-    this.#startsUntilMs = this.#terminal.clock.now() + startGraceMs;
+    this.#startingUntilMs = this.#terminal.clock.now() + startGraceMs;
     this.#terminal.line(`node ${plan.name} runs as process ${node.pid}`);
     void node.ended.then((how) => this.#onEnd(node, how));
   }

@@ -21,12 +21,12 @@ export async function applyResources(
   pauseInStart: () => Promise<boolean>,
 ): Promise<void> {
   const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
-  for (const doubt of sources.flatMap(findYamlWarnings)) terminal.note(doubt);
+  for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);
   if (sources.length > 0) {
     const commit = await call(apply, sources);
     for (const line of commitToLines(commit)) terminal.line(line);
-    const askStatus = () => call(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
-    for (const line of await findTroubles(askStatus, pauseInStart)) terminal.note(line);
+    const fetchStatus = () => call(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
+    for (const line of await findProblems(fetchStatus, pauseInStart)) terminal.note(line);
   }
   const { drafts } = await readSources(sources, () => '');
   for (const { id } of (await call(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
@@ -46,21 +46,21 @@ export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>):
  * Returns lines about the nodes that have problems. While all nodes are ready and something is merely waiting, it polls
  * again, until `pauseInStart` resolves with false.
  */
-export async function findTroubles(
-  askStatus: () => Promise<readonly NodeReport[]>,
+export async function findProblems(
+  fetchStatus: () => Promise<readonly NodeReport[]>,
   pauseInStart: () => Promise<boolean>,
 ): Promise<readonly string[]> {
   for (;;) {
-    const reports = await askStatus();
-    const lines = reports.flatMap(reportToTroubles);
+    const reports = await fetchStatus();
+    const lines = reports.flatMap(reportToProblems);
     const hasFailed = reports.some(({ state }) => state !== 'ready');
     if (lines.length === 0 || hasFailed || !(await pauseInStart())) return lines;
   }
 }
 
-function reportToTroubles(report: NodeReport): readonly string[] {
+function reportToProblems(report: NodeReport): readonly string[] {
   // New data is briefly at risk until it is replicated. `scalebus status` shows data that stays at risk.
-  const concerns = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
-  const lines = reportToLines({ ...report, concerns });
+  const warnings = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
+  const lines = reportToLines({ ...report, concerns: warnings });
   return lines.length > 1 || report.state !== 'ready' ? lines : [];
 }

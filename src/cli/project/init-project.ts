@@ -17,15 +17,18 @@ const scripts = { dev: 'scalebus dev', test: 'node --test' };
  * Writes the project files that are missing from the directory, and returns the lines to print. Throws
  * `invalid-options`.
  */
-export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
-  const earlier = findNodeFiles(folder);
+export function initProject(directory: string, nodes: 1 | 3): readonly string[] {
+  const earlier = findNodeFiles(directory);
   // A sample that somebody has deleted from a project must not come back.
-  const isProject = earlier.length > 0 && existsSync(join(folder, layout.resources));
-  const manifest = planManifest(folder);
-  checkIgnored(folder);
-  const advice = [...adviseOnDataKey(folder), ...adviseOnGit(folder)];
-  const open = { ...(nodes === 1 && isProject ? {} : createNodeFiles(nodes)), ...(isProject ? {} : sampleFiles) };
-  const closed = {
+  const isProject = earlier.length > 0 && existsSync(join(directory, layout.resources));
+  const manifest = planManifest(directory);
+  checkIgnored(directory);
+  const advice = [...adviseOnDataKey(directory), ...adviseOnGit(directory)];
+  const publicFiles = {
+    ...(nodes === 1 && isProject ? {} : createNodeFiles(nodes)),
+    ...(isProject ? {} : sampleFiles),
+  };
+  const privateFiles = {
     // The .gitignore files are written first, so that git never sees a secret.
     [`${layout.secrets}/.gitignore`]: '*\n',
     [`${layout.data}/.gitignore`]: '*\n',
@@ -37,10 +40,10 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
     ),
   };
   const lines = [
-    ...Object.entries(open).map(([path, text]) => writeNew(folder, path, text, false)),
-    ...Object.entries(closed).map(([path, text]) => writeNew(folder, path, text, true)),
+    ...Object.entries(publicFiles).map(([path, text]) => writeNew(directory, path, text, false)),
+    ...Object.entries(privateFiles).map(([path, text]) => writeNew(directory, path, text, true)),
   ];
-  if (manifest.text !== undefined) writeFileSync(join(folder, 'package.json'), manifest.text);
+  if (manifest.text !== undefined) writeFileSync(join(directory, 'package.json'), manifest.text);
   const isReplaced = earlier.includes(layout.node) && nodes === 3;
   return [
     ...lines,
@@ -48,13 +51,13 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
     '',
     ...advice,
     ...(isReplaced ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`] : []),
-    ...(isInstalled(folder) ? [] : ['The service imports scalebus, so first install it in this folder with npm.']),
+    ...(isInstalled(directory) ? [] : ['The service imports scalebus, so first install it in this folder with npm.']),
     'Start it with: npx scalebus dev',
   ];
 }
 
-function writeNew(folder: string, path: string, text: string, isPrivate: boolean): string {
-  const file = join(folder, path);
+function writeNew(directory: string, path: string, text: string, isPrivate: boolean): string {
+  const file = join(directory, path);
   try {
     mkdirSync(dirname(file), { recursive: true, mode: isPrivate ? directoryMode : 0o777 });
     writeFileSync(file, text, { flag: 'wx', mode: isPrivate ? fileMode : 0o666 });
@@ -65,18 +68,18 @@ function writeNew(folder: string, path: string, text: string, isPrivate: boolean
   }
 }
 
-function checkIgnored(folder: string): void {
+function checkIgnored(directory: string): void {
   for (const path of [`${layout.secrets}/.gitignore`, `${layout.data}/.gitignore`]) {
-    const file = join(folder, path);
+    const file = join(directory, path);
     if (!existsSync(file) || /^\*\r?$/m.test(readFileSync(file, 'utf8'))) continue;
     throw new ClusterError('invalid-options', `${path} would let git see secrets: add a line with * to it`);
   }
 }
 
 /** Warns if the project has stored data but no data key. Must be called before the new key is written. */
-function adviseOnDataKey(folder: string): readonly string[] {
-  const [key, data] = [`${layout.secrets}/data-key`, join(folder, layout.data)];
-  if (existsSync(join(folder, key)) || !existsSync(data)) return [];
+function adviseOnDataKey(directory: string): readonly string[] {
+  const [key, data] = [`${layout.secrets}/data-key`, join(directory, layout.data)];
+  if (existsSync(join(directory, key)) || !existsSync(data)) return [];
   if (readdirSync(data).every((name) => name.startsWith('.'))) return [];
   return [
     `${layout.data}/ has stored data. The new data key cannot open the secrets in it, so its resources will not run.`,
@@ -84,15 +87,15 @@ function adviseOnDataKey(folder: string): readonly string[] {
   ];
 }
 
-function adviseOnGit(folder: string): readonly string[] {
-  const file = join(folder, '.gitignore');
+function adviseOnGit(directory: string): readonly string[] {
+  const file = join(directory, '.gitignore');
   if (!existsSync(file) || /^[*/]*node_modules\b/m.test(readFileSync(file, 'utf8'))) return [];
   return ['Your .gitignore lets git see the installed packages: add a line with node_modules/ to it.'];
 }
 
 /** Returns the new content of package.json if a script is missing. Existing entries are preserved. */
-function planManifest(folder: string): { readonly text?: string; readonly lines: readonly string[] } {
-  const file = join(folder, 'package.json');
+function planManifest(directory: string): { readonly text?: string; readonly lines: readonly string[] } {
+  const file = join(directory, 'package.json');
   if (!existsSync(file)) {
     return { text: `${JSON.stringify({ private: true, scripts }, undefined, 2)}\n`, lines: ['created  package.json'] };
   }
@@ -127,7 +130,7 @@ function parseManifest(text: string): Readonly<Record<string, unknown>> {
   throw new ClusterError('invalid-options', 'package.json has no object: correct it or delete it');
 }
 
-function isInstalled(folder: string): boolean {
-  const places = createRequire(resolve(folder, 'package.json')).resolve.paths('scalebus') ?? [];
+function isInstalled(directory: string): boolean {
+  const places = createRequire(resolve(directory, 'package.json')).resolve.paths('scalebus') ?? [];
   return places.some((place) => existsSync(join(place, 'scalebus')));
 }

@@ -36,25 +36,25 @@ export function readNodePlan(file: string, env: Variables): NodePlan {
 }
 
 /**
- * Throws `address-in-use`, listing all ports that are taken or configured twice. The ports in `now`, which the node
+ * Throws `address-in-use`, listing all ports that are taken or configured twice. The ports in `held`, which the node
  * itself holds, are not probed.
  */
-export async function checkPorts(plans: readonly NodePlan[], now: readonly NodePort[] = []): Promise<void> {
-  const faults: string[] = [];
+export async function checkPorts(plans: readonly NodePlan[], held: readonly NodePort[] = []): Promise<void> {
+  const conflicts: string[] = [];
   const named = new Map<string, string>();
   for (const { file, ports } of plans) {
     for (const one of ports) {
       const [address, place] = [addressToText(one), `${one.field} in ${file}`];
       const other = named.get(address);
       named.set(address, place);
-      if (other !== undefined) faults.push(`${address} (${place}) is also ${other}`);
-      else if (now.some(({ port }) => port === one.port)) continue;
-      else if (await isTaken(one)) faults.push(`${address} (${place}) is taken`);
+      if (other !== undefined) conflicts.push(`${address} (${place}) is also ${other}`);
+      else if (held.some(({ port }) => port === one.port)) continue;
+      else if (await isTaken(one)) conflicts.push(`${address} (${place}) is taken`);
     }
   }
-  if (faults.length === 0) return;
+  if (conflicts.length === 0) return;
   const todo = 'Stop the program that has the port, such as another scalebus dev, or write another port into the file.';
-  throw new ClusterError('address-in-use', [...faults, todo].join('\n'));
+  throw new ClusterError('address-in-use', [...conflicts, todo].join('\n'));
 }
 
 /** True if the port is in use. Other errors are ignored, because the node itself reports why it cannot listen. */

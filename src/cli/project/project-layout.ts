@@ -16,15 +16,15 @@ export const layout = {
  * Returns the config files of a project, relative to its directory: those in `nodes`, or else `node.yaml`. A directory
  * that is not a project has none.
  */
-export function findNodeFiles(folder: string): readonly string[] {
-  const several = listYamlFiles(folder, layout.nodes);
+export function findNodeFiles(directory: string): readonly string[] {
+  const several = listYamlFiles(directory, layout.nodes);
   if (several.length > 0) return several;
-  return existsSync(join(folder, layout.node)) ? [layout.node] : [];
+  return existsSync(join(directory, layout.node)) ? [layout.node] : [];
 }
 
 /** Lists the YAML files in a subdirectory of a project, which need not exist. */
-export function listYamlFiles(folder: string, part: string): readonly string[] {
-  const names = existsSync(join(folder, part)) ? readdirSync(join(folder, part)) : [];
+export function listYamlFiles(directory: string, part: string): readonly string[] {
+  const names = existsSync(join(directory, part)) ? readdirSync(join(directory, part)) : [];
   return names
     .filter((name) => /^[^.].*\.ya?ml$/i.test(name))
     .toSorted()

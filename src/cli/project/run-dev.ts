@@ -17,7 +17,7 @@ import { applyResources } from './dev-resources.js';
 import { SavedParts } from './file-stamps.js';
 import { findNodeFiles, layout } from './project-layout.js';
 
-const lookEveryMs = 250;
+const pollIntervalMs = 250;
 const parentPid = process.ppid;
 
 /**
@@ -38,7 +38,7 @@ export async function runDev(given: Terminal): Promise<void> {
   const project = new RunningProject(files, terminal);
   const unlisten = onAbort(given.signal, () => end.abort());
   // npx does not forward SIGTERM, so poll for the exit of the parent, which changes `ppid`.
-  const release = every(holdProcess(new NodeClock()), lookEveryMs, () => {
+  const release = every(holdProcess(new NodeClock()), pollIntervalMs, () => {
     if (process.ppid === parentPid || end.signal.aborted) return;
     terminal.line('the process that has started this command has ended');
     end.abort();
@@ -88,7 +88,7 @@ class RunningProject {
     await this.#apply();
     await this.#simulate();
     for (const line of this.#describe()) this.#terminal.line(line);
-    while (await this.#pause(lookEveryMs)) await this.#followFiles();
+    while (await this.#pause(pollIntervalMs)) await this.#followFiles();
     await alarms;
   }
 
@@ -127,7 +127,7 @@ class RunningProject {
     for (const file of files) this.#stale.add(file);
     const outcome = (): string =>
       this.#nodes.isAnyReady ? 'Nodes that have not restarted run on as they were.' : 'No node runs.';
-    return this.#try(outcome, async () => {
+    return this.#runAndReport(outcome, async () => {
       await this.#nodes.restart([...this.#stale].filter((file) => existsSync(file)));
       this.#stale.clear();
     });
@@ -135,22 +135,22 @@ class RunningProject {
 
   #apply(): Promise<void> {
     const codeKey = readVariable(this.#terminal.env, 'SCALEBUS_CODE_KEY');
-    const pauseInStart = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(lookEveryMs);
-    return this.#try(
+    const pauseInStart = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(pollIntervalMs);
+    return this.#runAndReport(
       () => 'The resources that were applied before run on.',
-      () => this.#ask((work) => applyResources(work, codeKey, pauseInStart)),
+      () => this.#withCluster((work) => applyResources(work, codeKey, pauseInStart)),
     );
   }
 
   #simulate(): Promise<void> {
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
-    return this.#try(
+    return this.#runAndReport(
       () => 'The simulated devices do not follow their file.',
-      () => this.#ask((work) => this.#devices.update(work, brokers)),
+      () => this.#withCluster((work) => this.#devices.update(work, brokers)),
     );
   }
 
-  #ask(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
+  #withCluster(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
     const { clock, signal } = this.#terminal;
     const plan: RetryPlan = {
       budget: 'dev',
@@ -170,7 +170,7 @@ class RunningProject {
     });
   }
 
-  async #try(outcome: () => string, work: () => Promise<void>): Promise<void> {
+  async #runAndReport(outcome: () => string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
@@ -226,7 +226,7 @@ class RunningProject {
  * The one node variable that `dev` passes on. No project file has the code key, and the nodes need the same key as the
  * apply.
  */
-const keptVariable = 'SCALEBUS_CODE_KEY';
+const inheritedVariable = 'SCALEBUS_CODE_KEY';
 
 /**
  * Returns the terminal without the variables that configure a node, and lists them in a note. They would override the
@@ -236,7 +236,7 @@ const keptVariable = 'SCALEBUS_CODE_KEY';
 function withoutNodeVariables(terminal: Terminal): Terminal {
   const ignored = findSettings({ ...flagFields.shape, ...configFields.shape })
     .flatMap(({ field }) => field.traits.variable ?? [])
-    .filter((name) => name !== keptVariable && readVariable(terminal.env, name) !== undefined);
+    .filter((name) => name !== inheritedVariable && readVariable(terminal.env, name) !== undefined);
   if (ignored.length === 0) return terminal;
   terminal.note(
     `dev takes the settings of its nodes only from their files, and ignores ${ignored.toSorted().join(', ')}`,

@@ -12,7 +12,7 @@ import type {
   BrowserService,
   BrowserState,
 } from './client-types.js';
-import { askMany, askOnce } from './exchanges.js';
+import { requestStream, requestOnce } from './exchanges.js';
 import { createHistory } from './history.js';
 import { SocketLink } from './socket-link.js';
 
@@ -140,16 +140,20 @@ class Client implements BrowserClient {
   };
 
   readonly publish: BrowserClient['publish'] = async (topic, value, options) =>
-    askOnce(this.#use(options, 'headers', 'key'), { ...options, type: 'publish', topic, value });
+    requestOnce(this.#requireLink(options, 'headers', 'key'), { ...options, type: 'publish', topic, value });
 
   readonly request: BrowserClient['request'] = async (topic, value, options) =>
-    askOnce(this.#use(options, 'headers', 'key', 'timeoutMs', 'signal'), { type: 'request', topic, value }, options);
+    requestOnce(
+      this.#requireLink(options, 'headers', 'key', 'timeoutMs', 'signal'),
+      { type: 'request', topic, value },
+      options,
+    );
 
   readonly call: BrowserClient['call'] = async (service, method, input, options) => {
-    const link = this.#use(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
+    const link = this.#requireLink(options, 'node', 'timeoutMs', 'signal', 'idempotencyKey');
     // A node of an earlier release refuses the type `keyed-call`, whereas in a `call` it would ignore the key.
     const type = options?.idempotencyKey === undefined ? 'call' : 'keyed-call';
-    return askOnce(link, { type, service, method, input }, options);
+    return requestOnce(link, { type, service, method, input }, options);
   };
 
   readonly history = createHistory(this);
@@ -158,8 +162,8 @@ class Client implements BrowserClient {
     return closableGenerator((closed) => this.#readMany({ type: 'stream', service, method, input }, closed, options));
   }
 
-  async *#readMany(question: object, closed: CancelToken, options?: BrowserCallOptions): AsyncGenerator {
-    yield* askMany(this.#use(options, 'node', 'timeoutMs', 'signal'), question, closed, options);
+  async *#readMany(request: object, closed: CancelToken, options?: BrowserCallOptions): AsyncGenerator {
+    yield* requestStream(this.#requireLink(options, 'node', 'timeoutMs', 'signal'), request, closed, options);
   }
 
   service<Methods extends ContractMethods>({ name, methods }: ServiceContract<Methods>): BrowserService<Methods> {
@@ -233,7 +237,7 @@ class Client implements BrowserClient {
   }
 
   /** Validates the option names, and returns the link. Throws if the client is not connected. */
-  #use(options: object | undefined, ...names: string[]): SocketLink {
+  #requireLink(options: object | undefined, ...names: string[]): SocketLink {
     if (options !== undefined) checkOptionNames(options, new Set(names), 'this method');
     if (this.state !== 'connected') throw this.#notConnected();
     return this.#link;

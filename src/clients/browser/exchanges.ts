@@ -9,11 +9,11 @@ const graceMs = 1000;
 const creditStep = 32;
 
 /** Sends a request that has one response. */
-export function askOnce<T>(link: SocketLink, question: object, options: BrowserCallOptions = {}): Promise<T> {
+export function requestOnce<T>(link: SocketLink, request: object, options: BrowserCallOptions = {}): Promise<T> {
   return new Promise((resolve, fail) => {
     begin(
       link,
-      question,
+      request,
       { ...options, timeoutMs: options.timeoutMs ?? 10_000 },
       { take: ({ value }) => resolve(value), fail },
     );
@@ -24,9 +24,9 @@ export function askOnce<T>(link: SocketLink, question: object, options: BrowserC
  * Sends a request that has a stream of responses, and grants credit as they are read. `closed` ends it without an
  * error.
  */
-export async function* askMany(
+export async function* requestStream(
   link: SocketLink,
-  question: object,
+  request: object,
   closed: CancelToken,
   options: BrowserCallOptions = {},
 ): AsyncGenerator {
@@ -37,7 +37,7 @@ export async function* askMany(
     wake?.();
   };
   const sleep = (resolve: () => void): void => void (wake = resolve);
-  const { id, stop } = begin(link, question, options, { take, fail: take });
+  const { id, stop } = begin(link, request, options, { take, fail: take });
   closed.listen(() => take({ type: 'end', value: undefined }));
   try {
     for (let count = 1; ; count += 1) {
@@ -55,7 +55,7 @@ export async function* askMany(
 
 function begin(
   link: SocketLink,
-  question: object,
+  request: object,
   { signal, ...options }: BrowserCallOptions,
   receiver: Receiver,
 ): { id: number; stop: () => void } {
@@ -77,7 +77,7 @@ function begin(
     }
     receiver.take(message);
   };
-  const id = link.open({ ...options, ...question }, { take, fail });
+  const id = link.open({ ...options, ...request }, { take, fail });
   const { timeoutMs } = options;
   const expire = (): void => fail(new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms`));
   const timer = timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs + graceMs, 2 ** 31 - 1));

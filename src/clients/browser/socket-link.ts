@@ -39,7 +39,7 @@ export class SocketLink {
   readonly #receivers = new Map<number, Receiver>();
   #lastId = 0;
   /** True if a message has arrived since the last liveness check. */
-  #hasHeard = false;
+  #hasReceived = false;
   #timer = this.#watch(connectMs);
 
   constructor(socket: WebSocketLike, credentials: () => Promise<object>) {
@@ -63,9 +63,9 @@ export class SocketLink {
   }
 
   /** Sends a request and returns its id. If it throws, nothing was sent. */
-  open(question: object, receiver: Receiver): number {
+  open(request: object, receiver: Receiver): number {
     const id = ++this.#lastId;
-    const text = toJson({ ...question, id });
+    const text = toJson({ ...request, id });
     if (text.length * 3 > messageBytesMax && new TextEncoder().encode(text).length > messageBytesMax) {
       throw new ClusterError('too-large', 'a message has at most 1 MiB', { ran: false });
     }
@@ -104,7 +104,7 @@ export class SocketLink {
   }
 
   #read(text: string): void {
-    this.#hasHeard = true;
+    this.#hasReceived = true;
     try {
       const message: NodeMessage = JSON.parse(text);
       const { type, id, error } = message;
@@ -121,9 +121,9 @@ export class SocketLink {
 
   #watch(delayMs: number): ReturnType<typeof setTimeout> {
     return setTimeout(() => {
-      if (this.#hasHeard) this.#timer = this.#watch(silenceMs);
+      if (this.#hasReceived) this.#timer = this.#watch(silenceMs);
       else this.end(new ClusterError('unavailable', 'the node does not answer'));
-      this.#hasHeard = false;
+      this.#hasReceived = false;
     }, delayMs);
   }
 }

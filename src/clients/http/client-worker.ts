@@ -13,7 +13,7 @@ const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /** Maximum time for which a stopping worker retries an entry. A lease can last hours. */
 const stopMs = 30_000;
 /** Error codes of a handler that are passed on to the caller of a service. */
-const keptCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
+const forwardedCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
 /** Error codes that are not retried, because the same entry would be refused again. */
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 
@@ -91,7 +91,7 @@ export class ClientWorker {
       } else if (name === 'ready') {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
         // On abort, let the node end the response. Closing it here could lose a task that is in transit.
-        unlisten = signal && onAbort(signal, () => void this.#tell({ id: data.id, stop: true }, connection));
+        unlisten = signal && onAbort(signal, () => void this.#sendUpdate({ id: data.id, stop: true }, connection));
       }
     };
     await this.#requests.follow('work/take', toBody(this.#request), connection, receive).finally(() => unlisten?.());
@@ -102,12 +102,13 @@ export class ClientWorker {
     const stopRenewing = every(
       this.#requests.clock,
       this.#leaseMs / 3,
-      () => void this.#tell({ id, working: true }, abort),
+      () => void this.#sendUpdate({ id, working: true }, abort),
     );
     if (this.#freeCount-- <= 0) await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     try {
       abort.signal.throwIfAborted();
-      const progress = (value: unknown): Promise<void> => this.#tell({ id, working: true, progress: value }, abort);
+      const progress = (value: unknown): Promise<void> =>
+        this.#sendUpdate({ id, working: true, progress: value }, abort);
       const result = await this.#handler({ ...task, signal: abort.signal, progress });
       stopRenewing();
       if ((await this.#settle({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
@@ -116,7 +117,7 @@ export class ClientWorker {
       const { code, message, details } = ClusterError.from(thrown, 'handler-failed');
       if (!abort.signal.aborted) this.#report(thrown);
       const error = withoutCode(message).slice(0, 1000);
-      await this.#tell({ id, error, ...(keptCodes.has(code) && { code, details }) }, abort);
+      await this.#sendUpdate({ id, error, ...(forwardedCodes.has(code) && { code, details }) }, abort);
     }
     this.#running.delete(id);
     this.#freeCount += 1;
@@ -124,7 +125,7 @@ export class ClientWorker {
   }
 
   /** Sends an entry, and aborts `abort` unless the worker still holds the task. Reports errors instead of rejecting. */
-  async #tell(entry: Entry, abort: AbortController): Promise<void> {
+  async #sendUpdate(entry: Entry, abort: AbortController): Promise<void> {
     try {
       if ((await this.#settle(entry)) !== 'held') abort.abort(lostError());
     } catch (error) {

@@ -27,7 +27,7 @@ export class ConsoleRequests {
   }
 
   /** Sends a POST, or a GET if `body` is `undefined`, and parses the JSON response. */
-  async request<Answer>(path: string, body: string | undefined, limitMs: number = Infinity): Promise<Answer> {
+  async request<Result>(path: string, body: string | undefined, limitMs: number = Infinity): Promise<Result> {
     const signal = AbortSignal.timeout(Math.ceil(Math.min(this.timeoutMs, limitMs)));
     try {
       return JSON.parse(await (await this.#send(path, body, signal)).text());

@@ -19,7 +19,7 @@ const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];
  */
 export function createClient(url: string, options: ClusterClientOptions = {}): ClusterClient {
   const requests = new ConsoleRequests(url, options, holdProcess(new NodeClock()));
-  const post = async <Answer>(path: readonly string[], body: unknown): Promise<Answer> =>
+  const post = async <Result>(path: readonly string[], body: unknown): Promise<Result> =>
     requests.request(
       `${path.map((part) => encodeURIComponent(part)).join('/')}?timeoutMs=${requests.timeoutMs}`,
       toBody(body),
@@ -40,14 +40,14 @@ async function startInBatches(
   runs: readonly JobStart[],
   start: (batch: readonly JobStart[]) => Promise<{ readonly isNew: readonly boolean[] }>,
 ): Promise<readonly boolean[]> {
-  const answers: boolean[] = [];
+  const results: boolean[] = [];
   try {
-    for (const batch of toBatches(runs)) for (const isNew of (await start(batch)).isNew) answers.push(isNew);
-    return answers;
+    for (const batch of toBatches(runs)) for (const isNew of (await start(batch)).isNew) results.push(isNew);
+    return results;
   } catch (cause) {
-    if (answers.length === 0) throw cause;
+    if (results.length === 0) throw cause;
     const { code, message, details } = ClusterError.from(cause, 'internal');
-    const text = `the first ${answers.length} runs are stored, but the request for the next ones failed: ${withoutCode(message)}`;
+    const text = `the first ${results.length} runs are stored, but the request for the next ones failed: ${withoutCode(message)}`;
     throw begun(new ClusterError(code, text, { cause, details }));
   }
 }

@@ -80,8 +80,8 @@ export class EnhancerHints {
     const { title, isEvent, isController, isIntended } = this.#subject;
     if (isIntended || !(error instanceof Error) || this.#methodErrors.has(error)) return;
     // A provider has no HTTP routes, so its refusals are intended for these callers.
-    const isAnswer = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
-    if (!isAnswer) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
+    const isRefusal = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
+    if (!isRefusal) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
   }
 
   #warn(text: string, error: unknown): void {

@@ -6,10 +6,10 @@ import { topicSegment } from '../../base/topic.js';
  * One response to a message. An error is sent as an item too, so that the caller gets the value of NestJS's exception
  * filter.
  */
-export type MessageAnswer = { readonly response: unknown } | { readonly err: unknown };
+export type MessageResponse = { readonly response: unknown } | { readonly err: unknown };
 
 /** The contract of one message pattern. */
-export type MessageContract = ServiceContract<{ readonly send: MethodDefinition<'stream', unknown, MessageAnswer> }>;
+export type MessageContract = ServiceContract<{ readonly send: MethodDefinition<'stream', unknown, MessageResponse> }>;
 
 /**
  * Returns the contract of a message pattern. Each pattern is a separate service, so a message goes only to nodes that
@@ -18,7 +18,7 @@ export type MessageContract = ServiceContract<{ readonly send: MethodDefinition<
 export function patternToContract(pattern: string): MessageContract {
   const readable = pattern.replaceAll(/[^\w.-]+/g, '_').slice(0, 64);
   const suffix = readable === pattern ? '' : `.${createHash('sha256').update(pattern).digest('hex').slice(0, 16)}`;
-  const methods = { send: stream<unknown, MessageAnswer>() };
+  const methods = { send: stream<unknown, MessageResponse>() };
   return defineService(`nest.${readable}${suffix}`, { version: '1.0.0', methods });
 }
 

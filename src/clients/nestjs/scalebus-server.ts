@@ -18,7 +18,7 @@ export interface ScalebusServerOptions {
 /**
  * Maximum number of responses to one message that are buffered for a slow caller. An Observable has no backpressure.
  */
-const answersMax = 65_536;
+const responsesMax = 65_536;
 
 /** The strategy that serves `@MessagePattern` as calls and `@EventPattern` as subscriptions. */
 export class ScalebusServer extends Server implements CustomTransportStrategy {
@@ -81,7 +81,7 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
 
   #serve(pattern: string, handler: MessageHandler): void {
     const send = (data: unknown, context: CallContext) => {
-      const answers = this.#run(handler, data, context).pipe(
+      const responses = this.#run(handler, data, context).pipe(
         map((response) => ({ response: toJsonData(response) })),
         catchError((error: unknown) => {
           // Rethrow an `Error`, which JSON would turn into an empty object.
@@ -89,7 +89,7 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
           return of({ err: toJsonData(error) });
         }),
       );
-      return withOverflow(answers, 'error', answersMax);
+      return withOverflow(responses, 'error', responsesMax);
     };
     // Mark the stream as finite, because a stopping node gives other streams only a short time.
     Reflect.set(send, Symbol.for('scalebus.finite'), true);

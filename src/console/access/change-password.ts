@@ -13,7 +13,7 @@ export interface PasswordParts {
  * The endpoints that a caller may use before it has replaced its password: those of `scalebus login`, `password` and
  * `logout`. A token created then is only valid as long as the old password.
  */
-const firstAddresses: ReadonlySet<string | undefined> = new Set([
+const endpointsBeforePasswordChange: ReadonlySet<string | undefined> = new Set([
   'POST /api/password',
   'POST /api/tokens/create',
   'POST /api/tokens/revoke',
@@ -23,10 +23,10 @@ const firstAddresses: ReadonlySet<string | undefined> = new Set([
  * Throws `unauthorized` if the caller must replace its password before it uses this endpoint. Such a caller has no
  * permissions anyway, but this error explains why.
  */
-export function requireOwnPassword(caller: Caller, address: string | undefined): void {
-  if (!caller.mustChangePassword || firstAddresses.has(address)) return;
-  const text = `${caller.name} must first replace its password: log in at the console, or use scalebus password`;
-  throw new ClusterError('unauthorized', text, { ran: false });
+export function requireOwnPassword(caller: Caller, endpoint: string | undefined): void {
+  if (!caller.mustChangePassword || endpointsBeforePasswordChange.has(endpoint)) return;
+  const message = `${caller.name} must first replace its password: log in at the console, or use scalebus password`;
+  throw new ClusterError('unauthorized', message, { ran: false });
 }
 
 /**

@@ -24,21 +24,21 @@ const crowdedKeepAliveMs = 5000;
  * Maximum number of unauthenticated connections. Node.js reads all connections that send at the same moment in one turn
  * of the event loop.
  */
-const strangersMax = 1000;
+const unauthenticatedMax = 1000;
 
 /**
  * Tracks the connections of a console's HTTP server. It determines the client address of each, and limits those that
  * are not authenticated.
  */
 export class ConsolePort {
-  readonly #strangers: UnauthenticatedLimit;
+  readonly #unauthenticated: UnauthenticatedLimit;
   readonly #proxies: readonly IpRange[];
-  /** The entry in `#strangers` of each unauthenticated connection, by TCP socket. */
-  readonly #places = new Map<object, MovableUnauthenticatedConnection>();
+  /** The entry in `#unauthenticated` of each unauthenticated connection, by TCP socket. */
+  readonly #entries = new Map<object, MovableUnauthenticatedConnection>();
 
   /** `proxies` are the addresses whose `X-Forwarded-For` header is trusted. */
   constructor(parts: UnauthenticatedLimitDeps, proxies: readonly IpRange[]) {
-    this.#strangers = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: strangersMax });
+    this.#unauthenticated = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: unauthenticatedMax });
     this.#proxies = proxies;
   }
 
@@ -50,7 +50,7 @@ export class ConsolePort {
       server.keepAliveTimeout = 2 * open > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
     };
     server.on('connection', (socket: Socket) => {
-      if (open >= connectionsMax && !this.#strangers.makeSpace(hostOf(socket))) return void socket.destroy();
+      if (open >= connectionsMax && !this.#unauthenticated.makeSpace(hostOf(socket))) return void socket.destroy();
       count(1);
       this.#enter(socket, hostOf(socket), requestMs);
       socket.once('close', () => {
@@ -60,15 +60,15 @@ export class ConsolePort {
       return undefined;
     });
     server.on('request', (request, response) => {
-      const socket = below(request.socket);
-      const place = this.#places.get(socket);
-      if (place === undefined) return;
+      const socket = tcpSocketOf(request.socket);
+      const entry = this.#entries.get(socket);
+      if (entry === undefined) return;
       const client = this.findClient(request);
-      place.moveTo(client);
+      entry.moveTo(client);
       // Health probes and proxies send unauthenticated requests on one connection for hours, so each response restarts
       // the timeout.
       response.once('finish', () => {
-        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket, client, keepAliveMs);
+        if (this.#entries.has(socket) && !socket.destroyed) this.#enter(socket, client, keepAliveMs);
       });
     });
     // WebSocket clients log in later, and have a limit of their own.
@@ -77,8 +77,8 @@ export class ConsolePort {
 
   /** Stops counting the connection as unauthenticated, which exempts it from that limit and its timeout. */
   onLogin(socket: Socket): void {
-    this.#places.get(below(socket))?.leave();
-    this.#places.delete(below(socket));
+    this.#entries.get(tcpSocketOf(socket))?.leave();
+    this.#entries.delete(tcpSocketOf(socket));
   }
 
   /** Returns the address of the client, from `X-Forwarded-For` if the peer is a trusted proxy. */
@@ -88,11 +88,11 @@ export class ConsolePort {
 
   #enter(socket: Socket, remote: string, timeoutMs: number): void {
     const before = socket.bytesRead;
-    this.#places.get(socket)?.leave();
+    this.#entries.get(socket)?.leave();
     const countBytes = (): number => socket.bytesRead - before;
-    const place = this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes }, timeoutMs);
-    if (place === undefined) socket.destroy();
-    else this.#places.set(socket, place);
+    const entry = this.#unauthenticated.enter({ remote, drop: () => socket.destroy(), countBytes }, timeoutMs);
+    if (entry === undefined) socket.destroy();
+    else this.#entries.set(socket, entry);
   }
 }
 
@@ -104,7 +104,7 @@ function hostOf({ remoteAddress }: Socket): string {
  * Returns the underlying TCP socket. An HTTPS request exposes the TLS socket, but the `connection` event gives the TCP
  * socket.
  */
-function below(socket: Socket & { readonly _parent?: Socket | null }): Socket {
+function tcpSocketOf(socket: Socket & { readonly _parent?: Socket | null }): Socket {
   const { _parent: parent } = socket;
   return parent ?? socket;
 }

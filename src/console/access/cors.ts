@@ -1,5 +1,5 @@
-import { textAnswer } from '../error-answer.js';
-import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { textResponse } from '../error-answer.js';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 
 /** How long a browser may cache a preflight response. Every request is still checked. */
 const preflightSeconds = 600;
@@ -23,7 +23,7 @@ export function originToHeaders(origin: string): Readonly<Record<string, string>
 }
 
 /** Returns the response to a CORS preflight request, which needs no login, or `undefined` for any other request. */
-export function answerPreflight(request: ConsoleRequest): PlainAnswer | undefined {
+export function handlePreflight(request: ConsoleRequest): PlainResponse | undefined {
   const isPreflight = request.method === 'OPTIONS' && 'access-control-request-method' in request.headers;
   if (!isPreflight) return undefined;
   const headers = {
@@ -32,5 +32,5 @@ export function answerPreflight(request: ConsoleRequest): PlainAnswer | undefine
     'access-control-allow-headers': readHeader(request, 'access-control-request-headers') ?? '',
     'access-control-max-age': String(preflightSeconds),
   };
-  return { ...textAnswer('ok'), headers };
+  return { ...textResponse('ok'), headers };
 }

@@ -1,6 +1,6 @@
 import { ClusterError, errorText } from '../../base/errors.js';
-import { refusal, textAnswer } from '../error-answer.js';
-import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { refusal, textResponse } from '../error-answer.js';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 import type { GuardParts } from './request-guard.js';
 
 const noProvider = 'this console has no OIDC provider';
@@ -11,7 +11,7 @@ const loginSeconds = 600;
  * Redirects a browser to the provider. The state of the login is in a cookie, so a node stores nothing for
  * unauthenticated clients, and any node can complete the login.
  */
-export async function beginOidc({ oidc }: GuardParts): Promise<PlainAnswer> {
+export async function beginOidc({ oidc }: GuardParts): Promise<PlainResponse> {
   if (oidc === undefined) return refusal(404, noProvider);
   const { url, pending } = await (await oidc.provider()).begin();
   const secure = oidc.settings.url.startsWith('https:') ? '; Secure' : '';
@@ -21,12 +21,12 @@ export async function beginOidc({ oidc }: GuardParts): Promise<PlainAnswer> {
 }
 
 /** Handles the redirect back from the provider, and opens a session for the browser. */
-export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promise<PlainAnswer> {
+export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promise<PlainResponse> {
   const { oidc, guesses, cookies, audit, logger } = parts;
   if (oidc === undefined) return refusal(404, noProvider);
   const cookie = /(?:^|; *)scalebus-oidc=([\w-]+)\.([\w-]+)\.([\w-]+)/.exec(readHeader(request, 'cookie') ?? '');
   if (cookie === null) {
-    return textAnswer('This login has not begun in this browser, or took too long. Begin again.', 403);
+    return textResponse('This login has not begun in this browser, or took too long. Begin again.', 403);
   }
   const [, state = '', nonce = '', verifier = ''] = cookie;
   const provider = await oidc.provider();
@@ -44,7 +44,7 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
       },
     },
   );
-  if (claims === undefined) return textAnswer('The login has failed. Begin again, or see the log of the node.', 403);
+  if (claims === undefined) return textResponse('The login has failed. Begin again, or see the log of the node.', 403);
   const user = oidc.findUser(claims);
   const entry = {
     user: user?.name ?? `${String(claims['sub'])} (oidc)`,
@@ -53,7 +53,7 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
     subject: '',
   };
   audit.record({ ...entry, result: user === undefined ? 'unauthorized' : 'done' });
-  if (user === undefined) return textAnswer('The provider knows you, but you have no role in this cluster.', 403);
+  if (user === undefined) return textResponse('The provider knows you, but you have no role in this cluster.', 403);
   // A proxy may have terminated TLS, and a browser sends no `Origin` header when it follows a redirect.
   const isSecure = request.isSecure || oidc.settings.url.startsWith('https:');
   return redirect(
@@ -62,6 +62,6 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
   );
 }
 
-function redirect(location: string, cookie: string): PlainAnswer {
-  return { ...textAnswer('See the header location.', 303), headers: { location, 'set-cookie': cookie } };
+function redirect(location: string, cookie: string): PlainResponse {
+  return { ...textResponse('See the header location.', 303), headers: { location, 'set-cookie': cookie } };
 }

@@ -119,9 +119,9 @@ export class OidcLogin {
     return this.#parts.secrets.hmac(textToBytes(JSON.stringify([issuer, clientId, rolesClaim])), textToBytes(token));
   }
 
-  #toCaller({ name, groups }: OidcUser, facts: LoginInfo = {}): Caller | undefined {
+  #toCaller({ name, groups }: OidcUser, info: LoginInfo = {}): Caller | undefined {
     const roles = Object.entries(this.settings.roles).flatMap(([group, own]) => (groups.includes(group) ? own : []));
-    return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { ...facts, roles });
+    return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { ...info, roles });
   }
 }
 

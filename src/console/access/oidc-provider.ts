@@ -12,17 +12,17 @@ import type { OidcSettings } from './oidc-options.js';
 export type Claims = Readonly<Record<string, unknown>>;
 
 /** The random values of a login in progress. The browser stores them until it returns from the provider. */
-export type Pending = Readonly<Record<'state' | 'nonce' | 'verifier', string>>;
+export type PendingLogin = Readonly<Record<'state' | 'nonce' | 'verifier', string>>;
 
 /** A client for one OpenID Connect provider. */
 export interface OidcProvider {
   /** Starts a login, and returns the authorization URL to which the browser is redirected. */
-  begin(): Promise<{ readonly url: string; readonly pending: Pending }>;
+  begin(): Promise<{ readonly url: string; readonly pending: PendingLogin }>;
   /**
    * Exchanges the authorization code in the callback's query for an ID token, and returns its claims. Rejects if any
    * check fails.
    */
-  finish(query: URLSearchParams, pending: Pending): Promise<Claims>;
+  finish(query: URLSearchParams, pending: PendingLogin): Promise<Claims>;
   /**
    * Returns the claims of an access token, or `undefined` if it is invalid. Rejects if the provider's keys cannot be
    * fetched.
@@ -50,7 +50,7 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
     execute: [client.enableNonRepudiationChecks],
     [client.customFetch]: send,
   });
-  const { issuer: named, jwks_uri: keysUrl } = config.serverMetadata();
+  const { issuer: advertisedIssuer, jwks_uri: keysUrl } = config.serverMetadata();
   if (keysUrl === undefined || !keysUrl.startsWith('https:')) {
     throw new ClusterError('incompatible', `${issuer} names no keys that can be read over HTTPS`);
   }
@@ -72,10 +72,15 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
     expiryMsOf: (claims) => 1000 * (Math.ceil(Number(claims['exp'])) + clockToleranceSeconds),
     verify: async (token, audience, nowMs) => {
       try {
-        const checks = { issuer: named, audience, requiredClaims: ['exp'], clockTolerance: clockToleranceSeconds };
+        const checks = {
+          issuer: advertisedIssuer,
+          audience,
+          requiredClaims: ['exp'],
+          clockTolerance: clockToleranceSeconds,
+        };
         return (await jwtVerify(token, keys, { ...checks, currentDate: timeToDate(nowMs) })).payload;
       } catch (error) {
-        if (error instanceof errors.JOSEError && !outages.has(error.code)) return undefined;
+        if (error instanceof errors.JOSEError && !outageCodes.has(error.code)) return undefined;
         throw error;
       }
     },
@@ -83,4 +88,4 @@ export async function discoverProvider(settings: OidcSettings, skewMs: number): 
 }
 
 /** Error codes that mean that the provider's keys are unavailable, not that the token is invalid. */
-const outages: ReadonlySet<string> = new Set(['ERR_JOSE_GENERIC', 'ERR_JWKS_TIMEOUT', 'ERR_JWKS_INVALID']);
+const outageCodes: ReadonlySet<string> = new Set(['ERR_JOSE_GENERIC', 'ERR_JWKS_TIMEOUT', 'ERR_JWKS_INVALID']);

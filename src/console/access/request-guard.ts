@@ -7,7 +7,7 @@ import { every } from '../../base/time/every.js';
 import { within } from '../../base/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
-import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.js';
 import type { Logger } from '../../base/logger.js';
@@ -43,7 +43,7 @@ export interface GuardParts {
 }
 
 /** How a caller has logged in, which determines how the end of its login is detected. */
-interface Origin {
+interface LoginSource {
   readonly source?: 'hook' | 'cookie';
   /** Checks whether the login has ended, using only this node's state. */
   readonly hasEnded?: (() => boolean) | undefined;
@@ -52,7 +52,7 @@ interface Origin {
 /** The user of a console without logins, where any client on this machine has all permissions. */
 const localUser: ConsoleUser = { name: 'local', mayChange: true };
 /** Timeout for checking credentials, including the hooks of the application. */
-const hookMs = 10_000;
+const loginTimeoutMs = 10_000;
 
 /**
  * Authenticates the HTTP requests and WebSocket connections of the console.
@@ -67,7 +67,7 @@ const hookMs = 10_000;
  */
 export class RequestGuard {
   readonly #parts: GuardParts;
-  readonly #origins = new WeakMap<Caller, Origin>();
+  readonly #loginSources = new WeakMap<Caller, LoginSource>();
   /** True once the warning about a token without TLS has been logged. */
   #hasWarned = false;
 
@@ -76,13 +76,13 @@ export class RequestGuard {
   }
 
   /** Returns the caller, or the response that rejects the request. Rejects like `checkPassword`. */
-  async admit(request: ConsoleRequest): Promise<Caller | PlainAnswer> {
-    const found = this.checkSource(request) ?? (await this.findCaller(request)) ?? askForLogin(request);
+  async admit(request: ConsoleRequest): Promise<Caller | PlainResponse> {
+    const found = this.checkSource(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
     return (found instanceof Caller ? this.checkTenant(found.account) : undefined) ?? found;
   }
 
   /** Returns a 403 response if the account belongs to a tenant that is not active. */
-  checkTenant(account: string | undefined): PlainAnswer | undefined {
+  checkTenant(account: string | undefined): PlainResponse | undefined {
     const tenant = account === undefined ? undefined : this.#parts.access.findTenantOf(account);
     return tenant?.phase === undefined
       ? undefined
@@ -90,9 +90,9 @@ export class RequestGuard {
   }
 
   /** Returns a 403 response for pages of unlisted origins and, if no login is configured, for other machines. */
-  checkSource(request: ConsoleRequest): PlainAnswer | undefined {
+  checkSource(request: ConsoleRequest): PlainResponse | undefined {
     const isListed = findCorsOrigin(request, this.#parts.corsOrigins) !== undefined;
-    const foreign = isListed ? undefined : findForeignSite(request);
+    const foreign = isListed ? undefined : findCrossSiteError(request);
     if (foreign !== undefined) return refusal(403, foreign);
     return this.#parts.needsLogin() ? undefined : checkLocal(request);
   }
@@ -112,30 +112,32 @@ export class RequestGuard {
     const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
     if (!mayUseConsole(this.#parts.access, caller.account)) return undefined;
     if (before !== undefined && !(before.isSame(caller) && before.token?.id === caller.token?.id)) return undefined;
-    this.#origins.set(caller, origin);
+    this.#loginSources.set(caller, origin);
     return caller;
   }
 
   /** Calls `check` whenever the login of an open connection may have ended. It MUST NOT reject. */
   follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
     const { clock, cookies, recheckMs } = this.#parts;
-    const source = this.#origins.get(caller)?.source;
-    const ends = [caller.onRevoked(() => void check()), caller.onExpired(clock, () => void check())];
-    if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
+    const source = this.#loginSources.get(caller)?.source;
+    const unlistens = [caller.onRevoked(() => void check()), caller.onExpired(clock, () => void check())];
+    if (source === 'cookie') unlistens.push(cookies.onEnd(request, () => void check()));
     if (source === 'hook') {
       // A hook cannot announce a change, so it is polled, with at most one call in flight.
-      let asking: Promise<unknown> | undefined;
-      ends.push(every(clock, recheckMs, () => void (asking ??= check().finally(() => (asking = undefined)))));
+      let pendingCheck: Promise<unknown> | undefined;
+      unlistens.push(
+        every(clock, recheckMs, () => void (pendingCheck ??= check().finally(() => (pendingCheck = undefined)))),
+      );
     }
     // The login may have ended before the listeners above were registered.
     if (this.#hasEnded(caller)) void check();
-    return () => ends.forEach((end) => end());
+    return () => unlistens.forEach((unlisten) => unlisten());
   }
 
   #hasEnded(caller: Caller): boolean {
     if (!mayUseConsole(this.#parts.access, caller.account)) return true;
     if (this.checkTenant(caller.account) !== undefined) return true;
-    return (caller.token ?? this.#origins.get(caller))?.hasEnded?.() === true;
+    return (caller.token ?? this.#loginSources.get(caller))?.hasEnded?.() === true;
   }
 
   /**
@@ -143,7 +145,7 @@ export class RequestGuard {
    * cookie session must give its password, so that a stolen cookie cannot create anything that outlives it.
    */
   async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
-    if (password === undefined && this.#origins.get(caller)?.source !== 'cookie') return false;
+    if (password === undefined && this.#loginSources.get(caller)?.source !== 'cookie') return false;
     if (password !== undefined && (await this.checkPassword(caller.name, password, from)) !== undefined) return true;
     throw new ClusterError('unauthorized', `the password of ${caller.name} is missing or wrong`);
   }
@@ -153,7 +155,7 @@ export class RequestGuard {
     const { access, guesses, logins } = this.#parts;
     const found = await guesses.guard(
       { way: 'console', remote: from, account: name },
-      () => this.#inTime(logins.check(name, password)),
+      () => this.#withTimeout(logins.check(name, password)),
       {
         isRight: (known) => known !== undefined,
         held: () => {
@@ -164,11 +166,13 @@ export class RequestGuard {
     return mayUseConsole(access, found?.user.account) ? found : undefined;
   }
 
-  async #findUser(request: ConsoleRequest): Promise<Origin & { readonly user?: ConsoleUser | Caller | undefined }> {
+  async #findUser(
+    request: ConsoleRequest,
+  ): Promise<LoginSource & { readonly user?: ConsoleUser | Caller | undefined }> {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
     if (!needsLogin()) return { user: localUser };
     const { headers, from } = request;
-    const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
+    const found = authenticate && (await this.#withTimeout(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(found)) return { user: found, source: 'hook' };
     const token = readBearer(request);
     if (token !== undefined && (isApiToken(token) || oidc !== undefined)) {
@@ -188,7 +192,7 @@ export class RequestGuard {
     this.#warnOfClearText(request);
     return guesses.guard(
       { way: 'console', remote: request.from, account: source.nameOf(token), secret: textToBytes(token) },
-      () => this.#inTime(source.check(token)),
+      () => this.#withTimeout(source.check(token)),
       {
         isRight: (caller) => caller !== undefined,
         held: (isExpired) => {
@@ -208,8 +212,8 @@ export class RequestGuard {
     this.#parts.logger.warn('a token has come over the network without TLS: give the console a certificate', { from });
   }
 
-  /** Applies the `hookMs` timeout to a credential check, and hides the details of its errors from the client. */
-  #inTime<T>(work: Promise<T>): Promise<T> {
+  /** Applies the `loginTimeoutMs` timeout to a credential check, and hides the details of its errors from the client. */
+  #withTimeout<T>(work: Promise<T>): Promise<T> {
     // The client is not authenticated yet, so the cause only goes to the log.
     const guarded = work.catch((cause: unknown) => {
       if (cause instanceof EarlyLogin) throw cause;
@@ -218,28 +222,29 @@ export class RequestGuard {
       }
       throw new ClusterError('internal', 'the login failed: see the log of the node', { cause });
     });
-    const late = (): Error => new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`);
-    return within(this.#parts.clock, hookMs, guarded, late);
+    const timeoutError = (): Error =>
+      new ClusterError('deadline-exceeded', `the login took more than ${loginTimeoutMs} ms`);
+    return within(this.#parts.clock, loginTimeoutMs, guarded, timeoutError);
   }
 }
 
-function askForLogin(request: ConsoleRequest): PlainAnswer {
+function loginChallenge(request: ConsoleRequest): PlainResponse {
   const missing =
     readBearer(request) === undefined
       ? 'a user and a password are needed'
       : 'the token is wrong, has expired or was revoked';
-  const answer = refusal(401, readCredentials(request) === undefined ? missing : 'wrong user or password');
+  const response = refusal(401, readCredentials(request) === undefined ? missing : 'wrong user or password');
   // The console's page has its own login form. With `Basic`, the browser would also show its dialog.
   const scheme = readHeader(request, 'x-requested-with') === undefined ? 'Basic' : 'Cookie';
-  return { ...answer, headers: { 'www-authenticate': `${scheme} realm="scalebus", charset="UTF-8"` } };
+  return { ...response, headers: { 'www-authenticate': `${scheme} realm="scalebus", charset="UTF-8"` } };
 }
 
 /**
  * CSRF check. Returns an error message if a browser has sent the request from a page of another site, because the
- * browser adds its stored credentials to such requests. Other programs send neither `Sec-Fetch-Site` nor `Origin`, and
+ * browser adds its stored credentials to such requests. Other programs send neither `Sec-Fetch-Site` nor `LoginSource`, and
  * pass.
  */
-function findForeignSite(request: ConsoleRequest): string | undefined {
+function findCrossSiteError(request: ConsoleRequest): string | undefined {
   const site = readHeader(request, 'sec-fetch-site');
   if (site !== undefined) {
     const isLink =
@@ -255,7 +260,7 @@ function findForeignSite(request: ConsoleRequest): string | undefined {
  * Without a login, only loopback clients with a loopback `Host` header are served. The `Host` check prevents DNS
  * rebinding, in which a site points its own name at this machine.
  */
-function checkLocal(request: ConsoleRequest): PlainAnswer | undefined {
+function checkLocal(request: ConsoleRequest): PlainResponse | undefined {
   if (!isLoopbackHost(request.from)) return refusal(403, 'the console has no login, so it answers only this machine');
   const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
   if (isLoopbackHost(host.replace(/^\[(.*)\]$/, '$1'))) return undefined;
@@ -269,13 +274,13 @@ function readBearer(request: ConsoleRequest): string | undefined {
 function readCredentials(request: ConsoleRequest): { readonly name: string; readonly password: string } | undefined {
   const [scheme, text = ''] = (readHeader(request, 'authorization') ?? '').split(' ');
   if (scheme?.toLowerCase() !== 'basic') return undefined;
-  const decoded = base64ToText(text);
+  const decoded = base64ToString(text);
   const colon = decoded?.indexOf(':') ?? -1;
   if (decoded === undefined || colon < 0) return undefined;
   return { name: decoded.slice(0, colon), password: decoded.slice(colon + 1) };
 }
 
-function base64ToText(text: string): string | undefined {
+function base64ToString(text: string): string | undefined {
   try {
     return bytesToText(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)));
   } catch {

@@ -1,8 +1,8 @@
 import { packageVersion } from '../../base/version.js';
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
-import { errorToAnswer, jsonAnswer, refusal } from '../error-answer.js';
-import type { ConsoleRequest, PlainAnswer } from '../http-message.js';
+import { errorToResponse, jsonResponse, refusal } from '../error-answer.js';
+import type { ConsoleRequest, PlainResponse } from '../http-message.js';
 import { required } from '../../host/operations/inputs.js';
 import { readBody } from '../read-input.js';
 import { beginOidc, endOidc } from './oidc-answers.js';
@@ -37,23 +37,23 @@ interface SessionParts extends GuardParts {
   readonly guard: RequestGuard;
 }
 
-type SessionAnswer = (parts: SessionParts, request: ConsoleRequest) => Promise<PlainAnswer>;
+type SessionHandler = (parts: SessionParts, request: ConsoleRequest) => Promise<PlainResponse>;
 
 /** Handlers of the requests that need no login, by method and path. */
-export const sessionAnswers: ReadonlyMap<string, SessionAnswer> = new Map([
+export const sessionHandlers: ReadonlyMap<string, SessionHandler> = new Map([
   ['GET /api/session', describe],
   ['POST /api/login', logIn],
   ['POST /api/logout', logOut],
-  ['GET /api/oidc', async ({ oidc }) => jsonAnswer(oidc !== undefined)],
+  ['GET /api/oidc', async ({ oidc }) => jsonResponse(oidc !== undefined)],
   ['GET /api/oidc-login', beginOidc],
   ['GET /api/oidc-callback', endOidc],
 ]);
 
-async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
   const caller = await guard.findCaller(request);
-  if (caller === undefined) return jsonAnswer(undefined);
+  if (caller === undefined) return jsonResponse(undefined);
   const services = new Set(node.rpc.instances().map(({ service }) => service.name));
-  return jsonAnswer({
+  return jsonResponse({
     user: caller.name,
     needsLogin: needsLogin(),
     node: node.name,
@@ -71,7 +71,7 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
   } satisfies SessionInfo);
 }
 
-async function logIn({ guard, cookies, audit, logins }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+async function logIn({ guard, cookies, audit, logins }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
   const { name, password } = readBody({ name: required('the user'), password: required('the password') }, request);
   const known = await guard.checkPassword(name, password, request.from);
   if (known === undefined) return refusal(403, 'wrong user or password');
@@ -79,17 +79,17 @@ async function logIn({ guard, cookies, audit, logins }: SessionParts, request: C
   if (refused !== undefined) return refused;
   audit.record({ user: known.user.name, from: request.from, action: 'login', subject: '', result: 'done' });
   return {
-    ...jsonAnswer(undefined),
+    ...jsonResponse(undefined),
     headers: { 'set-cookie': cookies.open(request, (token) => logins.toSession(known, token)) },
   };
 }
 
-async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
   const { header, user, failure } = await cookies.end(request);
   if (user !== undefined) {
     audit.record({ user, from: request.from, action: 'logout', subject: '', result: failure?.code ?? 'done' });
   }
   // The cookie is cleared even if the logout has failed, because the user may walk away.
-  const answer = failure === undefined ? jsonAnswer(undefined) : errorToAnswer(failure);
-  return { ...answer, headers: { 'set-cookie': header } };
+  const response = failure === undefined ? jsonResponse(undefined) : errorToResponse(failure);
+  return { ...response, headers: { 'set-cookie': header } };
 }

@@ -21,12 +21,12 @@ import { sessionMs, type SessionTable } from '../../node/logins/session-table.js
 const { findSession, endSession } = wiresOf(sessionsContract);
 
 /** How long a logout waits for the node that stores the session, before it is broadcast without verification. */
-const homeWaitMs = 500;
+const lookupWaitMs = 500;
 /**
  * Rate limit for broadcasting logouts of unverified sessions. An unauthenticated client can send such logouts while a
  * node does not respond.
  */
-const [unprovenPerSecond, unprovenBurst] = [1, 10];
+const [unverifiedPerSecond, unverifiedBurst] = [1, 10];
 
 /** The result of a logout. */
 export interface Logout {
@@ -65,8 +65,8 @@ export class SessionCookies {
    * The sessions that this console has verified recently, by token. They are known to be real, so their logout is
    * broadcast without a lookup.
    */
-  readonly #seen = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
-  readonly #unproven = new RateLimit(unprovenPerSecond, unprovenBurst);
+  readonly #verified = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
+  readonly #unverifiedLogouts = new RateLimit(unverifiedPerSecond, unverifiedBurst);
   /** Logouts that are retried until the node that stores the session confirms them. */
   readonly #pending: PendingRevocations;
 
@@ -100,7 +100,7 @@ export class SessionCookies {
     const found = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
     if (found?.user.account !== undefined && found.proof !== undefined) await logins.waitForUser(found.user.name);
     if (found === undefined || loggedOut.cancelled) return undefined;
-    this.#seen.set(token, { home, user: found.user.name });
+    this.#verified.set(token, { home, user: found.user.name });
     const resume = (): CookieLogin['user'] | undefined =>
       found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
     const user = resume();
@@ -120,9 +120,9 @@ export class SessionCookies {
     const header = toCookie(request, '', 0);
     const cookie = readCookie(request);
     if (cookie === undefined) return { header, user: undefined };
-    const seen = this.#seen.get(cookie.token);
-    if (seen?.home !== cookie.home) return { header, ...(await this.#endUnseen(cookie)) };
-    this.#seen.delete(cookie.token);
+    const seen = this.#verified.get(cookie.token);
+    if (seen?.home !== cookie.home) return { header, ...(await this.#endUnverified(cookie)) };
+    this.#verified.delete(cookie.token);
     return { header, user: seen.user, failure: await this.#endEverywhere(cookie) };
   }
 
@@ -130,15 +130,15 @@ export class SessionCookies {
    * Ends a session that this console has not verified. It is looked up first, so that an unauthenticated client cannot
    * cause unlimited broadcasts with forged cookies.
    */
-  async #endUnseen(cookie: Cookie): Promise<Omit<Logout, 'header'>> {
+  async #endUnverified(cookie: Cookie): Promise<Omit<Logout, 'header'>> {
     const { clock } = this.#parts;
     const finding = this.#findSession(cookie);
-    let [first] = await Promise.allSettled([within(clock, homeWaitMs, finding)]);
-    if (first.status === 'rejected' && !this.#unproven.take(clock.now())) {
+    let [first] = await Promise.allSettled([within(clock, lookupWaitMs, finding)]);
+    if (first.status === 'rejected' && !this.#unverifiedLogouts.take(clock.now())) {
       [first] = await Promise.allSettled([finding]);
       if (first.status === 'rejected') {
-        const text = `node ${cookie.home} keeps the session and does not answer. To end the session, change your password`;
-        return { user: undefined, failure: new ClusterError('unavailable', text, { cause: first.reason }) };
+        const message = `node ${cookie.home} keeps the session and does not answer. To end the session, change your password`;
+        return { user: undefined, failure: new ClusterError('unavailable', message, { cause: first.reason }) };
       }
     }
     if (first.status === 'fulfilled' && first.value === undefined) return { user: undefined };
@@ -156,8 +156,8 @@ export class SessionCookies {
     const { answers } = await callEachNode(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
     if (answers.some(({ node }) => node === home)) return undefined;
     this.#pending.add(token, home);
-    const text = `node ${home} keeps the session and does not answer. The other nodes refuse the session, and it ends there when that node is back`;
-    return new ClusterError('unavailable', text);
+    const message = `node ${home} keeps the session and does not answer. The other nodes refuse the session, and it ends there when that node is back`;
+    return new ClusterError('unavailable', message);
   }
 
   async #findSession({ token, home }: Cookie): Promise<SessionUser | undefined> {

@@ -27,10 +27,10 @@ export const tokenOperations = [
     right: 'every-login',
     tenants: 'by-view',
     audit: ['label'],
-    answer: async ({ password, ...wish }, { tokens, caller, confirmPassword }: OwnRequest) => {
-      const made = await tokens.create(caller, wish, await confirmPassword(password));
-      const missingRights = listMissingRights(caller, made.rights);
-      return { ...made, ...(missingRights.length > 0 && { missingRights }) };
+    answer: async ({ password, ...requested }, { tokens, caller, confirmPassword }: OwnRequest) => {
+      const created = await tokens.create(caller, requested, await confirmPassword(password));
+      const missingRights = listMissingPermissions(caller, created.rights);
+      return { ...created, ...(missingRights.length > 0 && { missingRights }) };
     },
     commands: ['token create', 'login'],
   }),
@@ -60,11 +60,11 @@ export const tokenOperations = [
  * Lists the permissions of a token that its creator certainly does not have, such as `call shop`. They are not an
  * error, because the creator may get them later.
  */
-function listMissingRights({ principal, tenant }: Caller, rights: StoredToken['rights']): string[] {
+function listMissingPermissions({ principal, tenant }: Caller, permissions: StoredToken['rights']): string[] {
   // Only literal names can be checked: a pattern may be granted in part, and a tenant's names are translated first.
   const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
   return tokenActions.flatMap((action) =>
-    (rights?.[action] ?? [])
+    (permissions?.[action] ?? [])
       .filter((name) => !principal.hasAny(action) || (isLiteral(name) && !principal.allows(action, name)))
       .map((name) => `${action} ${name}`),
   );

@@ -36,11 +36,11 @@ export function describeEvents(
       operations[takeName(taken, `${action} ${name}`)] = { action, channel: { $ref: `#/channels/${name}` } };
     }
   }
-  const without =
+  const missingNote =
     missing.length === 0 ? '' : ` These nodes have not answered: ${missing.map((one) => one.node).join(', ')}.`;
   return {
     asyncapi: '3.0.0',
-    info: { title: 'scalebus', version: packageVersion, description: `The events of a cluster.${without}` },
+    info: { title: 'scalebus', version: packageVersion, description: `The events of a cluster.${missingNote}` },
     defaultContentType: 'application/json',
     channels,
     operations,

@@ -10,8 +10,8 @@ import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { findDecodedSize, setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
 import { joinInSlices } from '../../io/codec/text-bytes.js';
-import { WrittenValue } from '../written-value.js';
-import { ShortEvent } from './short-event.js';
+import { ValueJsonCache } from '../written-value.js';
+import { ShortEventCache } from './short-event.js';
 
 /** Number of long values that are serialized regardless of their size. Each can take an eighth of the heap. */
 const valuesMax = 2;
@@ -19,8 +19,8 @@ const valuesMax = 2;
  * Heap budget shared by all values beyond `valuesMax`. There is no backpressure to the publisher here, so values that
  * exceed it are dropped.
  */
-const furtherBytesMax = 8_388_608;
-const longTextLength = 262_144;
+const extraBytesMax = 8_388_608;
+const longStringLength = 262_144;
 
 /** Result of `LongValues.write` if too many long values are queued. The client then misses the event. */
 export const noCapacity: unique symbol = Symbol('no capacity');
@@ -32,7 +32,7 @@ export const noCapacity: unique symbol = Symbol('no capacity');
  */
 export function* prepareLongValue(message: unknown, text: string): Sliced<void> {
   const value = readField(message, 'value');
-  if (text.length <= longTextLength || typeof value !== 'object') return;
+  if (text.length <= longStringLength || typeof value !== 'object') return;
   setDecodedSize(value, text.length);
   yield;
   const packed = yield* packPlainInSlices(value);
@@ -51,10 +51,10 @@ function* joinMessage(json: Uint8Array, [before, after]: JsonAffixes, hasCapacit
 }
 
 /** One value that is being serialized. It exists until all its subscriptions have got their message. */
-interface Writing {
+interface Serialization {
   readonly event: BusEvent;
   readonly json: Promise<Uint8Array>;
-  /** Bytes counted against `furtherBytesMax`, or 0 for a value within `valuesMax`. */
+  /** Bytes counted against `extraBytesMax`, or 0 for a value within `valuesMax`. */
   readonly bytes: number;
   /** The subscriptions that have requested this value. */
   readonly readers: Set<object>;
@@ -68,11 +68,11 @@ interface Writing {
  * share the JSON of other events.
  */
 export class LongValues {
-  readonly written: WrittenValue = new WrittenValue();
-  readonly short: ShortEvent = new ShortEvent();
+  readonly written: ValueJsonCache = new ValueJsonCache();
+  readonly short: ShortEventCache = new ShortEventCache();
   readonly #queue: SliceQueue;
-  readonly #writings: Writing[] = [];
-  #furtherBytes = 0;
+  readonly #serializations: Serialization[] = [];
+  #extraBytes = 0;
   /** Values that were rejected for their size, so that each is measured only once. */
   readonly #refused = new WeakSet<object>();
 
@@ -94,55 +94,60 @@ export class LongValues {
     hasCapacity: () => boolean,
   ): Promise<Uint8Array> | typeof noCapacity | undefined {
     const { value } = event;
-    const isLong = typeof value === 'string' ? value.length > longTextLength : findDecodedSize(value) !== undefined;
-    const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
-    if (writing === undefined || writing === noCapacity) return writing;
-    return this.#read(writing, reader, toEventEnds(id, event), hasCapacity);
+    const isLong = typeof value === 'string' ? value.length > longStringLength : findDecodedSize(value) !== undefined;
+    const serialization = isLong ? (this.#findSerialization(event, reader) ?? this.#begin(event)) : undefined;
+    if (serialization === undefined || serialization === noCapacity) return serialization;
+    return this.#read(serialization, reader, toEventEnds(id, event), hasCapacity);
   }
 
   /**
    * Finds a serialization to share. An object that is published again may have changed, so a serialization that has
    * begun is only shared within its original event.
    */
-  #findWriting({ topic, value }: BusEvent, reader: object): Writing | undefined {
-    const writing = this.#writings.findLast(({ event }) => event.value === value);
-    if (writing?.hasBegun !== true || typeof value === 'string') return writing;
-    return writing.event.topic === topic && !writing.readers.has(reader) ? writing : undefined;
+  #findSerialization({ topic, value }: BusEvent, reader: object): Serialization | undefined {
+    const serialization = this.#serializations.findLast(({ event }) => event.value === value);
+    if (serialization?.hasBegun !== true || typeof value === 'string') return serialization;
+    return serialization.event.topic === topic && !serialization.readers.has(reader) ? serialization : undefined;
   }
 
-  #begin(event: BusEvent): Writing | typeof noCapacity | undefined {
+  #begin(event: BusEvent): Serialization | typeof noCapacity | undefined {
     const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
-    if (isObject && this.#writings.length >= valuesMax && this.#refused.has(value)) return noCapacity;
+    if (isObject && this.#serializations.length >= valuesMax && this.#refused.has(value)) return noCapacity;
     if (findShortJson(value) !== undefined) return undefined;
-    const capacity = furtherBytesMax - this.#furtherBytes;
-    const bytes = this.#writings.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
+    const capacity = extraBytesMax - this.#extraBytes;
+    const bytes = this.#serializations.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
     if (bytes > capacity) {
       if (isObject) this.#refused.add(value);
       return noCapacity;
     }
     function* write(): Sliced<Uint8Array> {
-      writing.hasBegun = true;
+      serialization.hasBegun = true;
       return yield* toJsonBytesInSlices(value);
     }
     const json = this.#queue.run(write());
-    const writing: Writing = { event, json, bytes, readers: new Set(), waitingCount: 0, hasBegun: false };
-    this.#furtherBytes += bytes;
-    this.#writings.push(writing);
-    return writing;
+    const serialization: Serialization = { event, json, bytes, readers: new Set(), waitingCount: 0, hasBegun: false };
+    this.#extraBytes += bytes;
+    this.#serializations.push(serialization);
+    return serialization;
   }
 
-  async #read(writing: Writing, reader: object, ends: JsonAffixes, hasCapacity: () => boolean): Promise<Uint8Array> {
-    writing.readers.add(reader);
-    writing.waitingCount += 1;
+  async #read(
+    serialization: Serialization,
+    reader: object,
+    ends: JsonAffixes,
+    hasCapacity: () => boolean,
+  ): Promise<Uint8Array> {
+    serialization.readers.add(reader);
+    serialization.waitingCount += 1;
     try {
-      const json = await writing.json;
+      const json = await serialization.json;
       return await this.#queue.run(joinMessage(json, ends, hasCapacity));
     } finally {
-      writing.waitingCount -= 1;
-      if (writing.waitingCount === 0) {
-        this.#writings.splice(this.#writings.indexOf(writing), 1);
-        this.#furtherBytes -= writing.bytes;
+      serialization.waitingCount -= 1;
+      if (serialization.waitingCount === 0) {
+        this.#serializations.splice(this.#serializations.indexOf(serialization), 1);
+        this.#extraBytes -= serialization.bytes;
       }
     }
   }

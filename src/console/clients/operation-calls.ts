@@ -36,8 +36,8 @@ export function findOperationCall(
   check(caller);
   const node = caller.tenant === undefined ? own : toTenantNode(own, caller.tenant, operations);
   const isStream = wire.method.kind === 'stream';
-  const run = (given: InvokeOptions, wantsStream: boolean): unknown => {
-    if (wantsStream !== isStream) {
+  const run = (given: InvokeOptions, expectsStream: boolean): unknown => {
+    if (expectsStream !== isStream) {
       throw new ClusterError('invalid-options', `${method} is ${isStream ? 'a' : 'no'} stream`, { ran: false });
     }
     return operation.relay?.(input, {
@@ -50,7 +50,7 @@ export function findOperationCall(
       api: () => {
         throw needsKey(`${service}/${method}`);
       },
-      invoke: (other, value, usual) => callWire(node.rpc, other, value, { ...usual, ...given }),
+      invoke: (other, value, defaults) => callWire(node.rpc, other, value, { ...defaults, ...given }),
       call: (value) => callWire(node.rpc, wire, value, given),
       // The header lets the other node also count the items against this user.
       items: (value) => follow(node.rpc, wire, value, { ...given, headers: { 'scalebus-user': caller.name } }),

@@ -23,11 +23,11 @@ export class SchemaRounds {
   }
 
   read(): Promise<NodeResponses<NodeSchemas>> {
-    this.#next ??= this.#ask();
+    this.#next ??= this.#fetch();
     return this.#next;
   }
 
-  async #ask(): Promise<NodeResponses<NodeSchemas>> {
+  async #fetch(): Promise<NodeResponses<NodeSchemas>> {
     await new Promise<void>((resolve) => void this.#clock.setTimer(this.#nextAt, resolve));
     this.#next = undefined;
     this.#nextAt = after(this.#clock.now(), periodMs);

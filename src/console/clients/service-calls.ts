@@ -58,9 +58,9 @@ export function takesKeyHeader({ rpc }: ConsoleNode, service: string): boolean {
 
 function toBytes(input: unknown): Uint8Array {
   if (input instanceof Uint8Array) return input;
-  const text = readField(input, 'base64');
-  if (typeof text === 'string' && text.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(text)) {
-    return base64ToBytes(text);
+  const base64 = readField(input, 'base64');
+  if (typeof base64 === 'string' && base64.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(base64)) {
+    return base64ToBytes(base64);
   }
   throw new ClusterError('invalid-value', 'the method takes bytes: give { "base64": "…" }', { ran: false });
 }

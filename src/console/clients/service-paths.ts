@@ -35,8 +35,8 @@ export function describeServices(
       const operationId = takeName(taken, `call ${name} ${method}`);
       const sent = known.get(`${name} ${version} ${method}`);
       const found = description.raw ? { input: bytes, output: bytes } : sent;
-      const input = addSchema(schemas, `${operationId}Input`, found?.input ?? unanswered);
-      const output = addSchema(schemas, `${operationId}Output`, found?.output ?? unanswered);
+      const input = addSchema(schemas, `${operationId}Input`, found?.input ?? unknownSchema);
+      const output = addSchema(schemas, `${operationId}Output`, found?.output ?? unknownSchema);
       const errors = (sent?.errors ?? []).map((error) => ({
         code: error.code,
         status: error.status,
@@ -129,7 +129,7 @@ const bytes = {
   properties: { base64: { type: 'string', contentEncoding: 'base64' } },
   required: ['base64'],
 };
-const unanswered = { description: 'No node with this service has sent its schema.' };
+const unknownSchema = { description: 'No node with this service has sent its schema.' };
 
 const anyError = { $ref: '#/components/schemas/Error' };
 

@@ -3,19 +3,19 @@ import type { BusEvent } from '../../cluster/bus/api.js';
 /**
  * Longest message that is cached. The limit is low, because the event stays in memory until the next one replaces it.
  */
-const keptLengthMax = 4096;
+const cachedLengthMax = 4096;
 
 /**
  * Caches the message of the latest short event. The bus passes the same event object to all subscriptions without
  * captures, and their messages differ only in the id.
  */
-export class ShortEvent {
+export class ShortEventCache {
   #event: BusEvent | undefined;
   #afterId = '';
 
   /** Caches the message of an event. `text` MUST begin with the fields `type` and `id`. */
   store(event: BusEvent, text: string): void {
-    if (text.length > keptLengthMax) return;
+    if (text.length > cachedLengthMax) return;
     this.#event = event;
     this.#afterId = text.slice(text.indexOf(',"value":'));
   }
@@ -26,7 +26,7 @@ export class ShortEvent {
   }
 }
 
-/** Builds the message of an event from a result of `ShortEvent.find`. */
-export function toEventText(id: number, afterId: string): string {
+/** Builds the message of an event from a result of `ShortEventCache.find`. */
+export function toEventMessage(id: number, afterId: string): string {
   return `{"type":"event","id":${id}${afterId}`;
 }

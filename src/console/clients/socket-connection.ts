@@ -15,7 +15,7 @@ import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';
 import { type LongMessages, shortMessageBytesMax } from './long-messages.js';
 import { SocketFrame } from './socket-frame.js';
-import { SocketOutbox, type SocketText } from './socket-outbox.js';
+import { SocketOutbox, type SocketMessage } from './socket-outbox.js';
 import { countExpansions, type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
@@ -26,7 +26,7 @@ import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 /** The part of a WebSocket that a connection uses. */
 export interface ClientSocket {
   readonly bufferedAmount: number;
-  send(text: SocketText, options: { readonly binary: false }, written: () => void): void;
+  send(text: SocketMessage, options: { readonly binary: false }, written: () => void): void;
   ping(): void;
   pause(): void;
   resume(): void;
@@ -62,7 +62,7 @@ const tickMs = 10_000;
 const asText = { binary: false } as const;
 const silentTicksMax = 3;
 const helloLengthMax = 32_768;
-const helloFirst = 'send {"type":"hello","id":0} first, and wait for its result';
+const helloFirstMessage = 'send {"type":"hello","id":0} first, and wait for its result';
 /** Fixed cost of a login in the `firstMessages` budget, as an equivalent number of bytes. */
 const firstMessageCost = 2000;
 /** Unsent bytes above which events are dropped and streams are paused. */
@@ -119,17 +119,17 @@ export class SocketConnection {
    * Number of messages in `longMessages`: a long or costly one, and those that followed it. The socket is paused while
    * there are any.
    */
-  #waitingCount = 0;
+  #deferredCount = 0;
   /**
-   * Messages that wait for their tenant's turn, and come after those of `#waitingCount`. The socket is paused while
+   * Messages that wait for their tenant's turn, and come after those of `#deferredCount`. The socket is paused while
    * there are any.
    */
-  readonly #held: Uint8Array[] = [];
+  readonly #throttled: Uint8Array[] = [];
   /** True once the socket has closed. Messages that were already received may still be queued. */
   #isClosed = false;
   /** True once the socket is closed or terminated, so that nothing can be sent. */
-  #isCut = false;
-  #hasSpoken = false;
+  #isOutputClosed = false;
+  #hasReceivedMessage = false;
 
   constructor(parts: ConnectionParts, socket: ClientSocket, request: ConsoleRequest, onAdmitted: () => void) {
     this.#parts = parts;
@@ -154,17 +154,17 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     this.onPong();
     const { firstMessages } = this.#parts;
-    const isFirst = !this.#hasSpoken;
+    const isFirst = !this.#hasReceivedMessage;
     const cost = firstMessageCost + Math.min(bytes.length, helloLengthMax);
-    this.#hasSpoken = true;
-    if (!isFirst && this.#session === undefined) this.end(new ClusterError('protocol', helloFirst));
+    this.#hasReceivedMessage = true;
+    if (!isFirst && this.#session === undefined) this.end(new ClusterError('protocol', helloFirstMessage));
     else if (!isFirst || firstMessages.take(cost)) this.#take(bytes);
     else void firstMessages.runLater(cost, () => this.#take(bytes));
   }
 
   #take(bytes: Uint8Array): void {
-    if (this.#held.length === 0 && this.#takeTurn()) return this.#read(bytes);
-    this.#held.push(bytes);
+    if (this.#throttled.length === 0 && this.#takeTurn()) return this.#read(bytes);
+    this.#throttled.push(bytes);
     this.#socket.pause();
   }
 
@@ -183,31 +183,31 @@ export class SocketConnection {
   }
 
   readonly #onTurn = (): void => {
-    for (let next = this.#held[0]; next !== undefined && this.#takeTurn(); next = this.#held[0]) {
+    for (let next = this.#throttled[0]; next !== undefined && this.#takeTurn(); next = this.#throttled[0]) {
       this.#read(next);
-      this.#held.shift();
+      this.#throttled.shift();
     }
-    this.#readOn();
+    this.#resumeIfDrained();
   };
 
   #read(bytes: Uint8Array): void {
     if (this.#phase === 'ended') return;
     try {
-      if (this.#caller !== undefined && (this.#waitingCount > 0 || bytes.length > shortMessageBytesMax)) {
-        return this.#putOff(this.#caller, bytes);
+      if (this.#caller !== undefined && (this.#deferredCount > 0 || bytes.length > shortMessageBytesMax)) {
+        return this.#defer(this.#caller, bytes);
       }
       const text = bytesToText(bytes);
       if (this.#session === undefined && text.length > helloLengthMax) {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
       const frame = finishNow(SocketFrame.read(text));
-      if (this.#caller !== undefined && !this.#fitsTurn(frame)) this.#putOff(this.#caller, bytes);
+      if (this.#caller !== undefined && !this.#fitsTurn(frame)) this.#defer(this.#caller, bytes);
       else if (this.#session !== undefined) this.#session.take(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
         this.#phase = 'greeted';
         this.#request = withCredentials(this.#request, frame);
         void this.#checkLogin((caller) => this.#admit(caller, frame.id));
-      } else throw new ClusterError('protocol', helloFirst);
+      } else throw new ClusterError('protocol', helloFirstMessage);
     } catch (error) {
       this.end(error);
     }
@@ -218,9 +218,9 @@ export class SocketConnection {
     return count === 0 || this.#parts.expansions.take(count);
   }
 
-  #putOff({ name }: Caller, bytes: Uint8Array): void {
-    this.#parts.longMessages.add(name, bytes.length, this.#takeLater(bytes));
-    this.#waitingCount += 1;
+  #defer({ name }: Caller, bytes: Uint8Array): void {
+    this.#parts.longMessages.add(name, bytes.length, this.#handleDeferred(bytes));
+    this.#deferredCount += 1;
     this.#socket.pause();
   }
 
@@ -241,13 +241,13 @@ export class SocketConnection {
   /** Handles the close of the socket. Messages that were already received are still handled before the session ends. */
   onClosed(): void {
     this.#isClosed = true;
-    this.#isCut = true;
+    this.#isOutputClosed = true;
     this.#outbox.clear();
     this.#reader.end();
-    this.#readOn();
+    this.#resumeIfDrained();
   }
 
-  *#takeLater(bytes: Uint8Array): Sliced<void> {
+  *#handleDeferred(bytes: Uint8Array): Sliced<void> {
     try {
       const frame = this.#phase === 'ended' ? undefined : yield* SocketFrame.read(bytesToText(bytes));
       yield;
@@ -255,12 +255,12 @@ export class SocketConnection {
     } catch (error) {
       this.end(error);
     }
-    this.#waitingCount -= 1;
-    this.#readOn();
+    this.#deferredCount -= 1;
+    this.#resumeIfDrained();
   }
 
-  #readOn(): void {
-    if (this.#waitingCount + this.#held.length > 0) return;
+  #resumeIfDrained(): void {
+    if (this.#deferredCount + this.#throttled.length > 0) return;
     if (this.#isClosed) this.#release();
     else this.#socket.resume();
   }
@@ -328,7 +328,7 @@ export class SocketConnection {
       sendEvent: (subscription, afterId) => this.#sendEvent(subscription, afterId),
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
-      isFull: () => (this.#wasFull ||= this.#isCut || this.#countWaitingBytes() > this.#findFullBytes()),
+      isFull: () => (this.#wasFull ||= this.#isOutputClosed || this.#countWaitingBytes() > this.#findFullBytes()),
       hasCapacity: () => this.#hasCapacity(),
     });
     this.#follow(first);
@@ -354,7 +354,7 @@ export class SocketConnection {
   }
 
   #send(message: object | string): void {
-    if (this.#isCut) return;
+    if (this.#isOutputClosed) return;
     if (this.#countWaitingBytes() > waitingBytesMax) return this.#terminate();
     this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
     this.countUnread();
@@ -362,11 +362,11 @@ export class SocketConnection {
 
   /** Skips the size check of `#send`, because the session has just found that the connection is not full. */
   #sendEvent(id: number, afterId: string): void {
-    if (!this.#isCut && this.#outbox.sendEvent(id, afterId)) this.countUnread();
+    if (!this.#isOutputClosed && this.#outbox.sendEvent(id, afterId)) this.countUnread();
   }
 
   #terminate(): void {
-    this.#isCut = true;
+    this.#isOutputClosed = true;
     this.#outbox.clear();
     this.#reader.end();
     this.#socket.terminate();
@@ -374,7 +374,7 @@ export class SocketConnection {
 
   #hasCapacity(): boolean {
     const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
-    return this.#phase !== 'ended' && !this.#isCut && this.#countWaitingBytes() <= bytesMax;
+    return this.#phase !== 'ended' && !this.#isOutputClosed && this.#countWaitingBytes() <= bytesMax;
   }
 
   #findFullBytes(): number {

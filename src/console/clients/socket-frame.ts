@@ -10,9 +10,9 @@ import { prepareLongValue } from './long-values.js';
 
 /** The fields of a message that can hold arbitrary values. */
 type DataName = 'value' | 'input';
-type Faults = Readonly<Partial<Record<DataName, DataError | undefined>>>;
+type DataErrors = Readonly<Partial<Record<DataName, DataError | undefined>>>;
 
-const why = 'send a JSON object with a string "type" and an integer "id"';
+const formatMessage = 'send a JSON object with a string "type" and an integer "id"';
 
 const eventOptions = ['ttlMs', 'exceptGroups', 'group', 'idempotencyKey'];
 const callOptions = ['select', 'key', 'instanceId', 'tags', 'credit'];
@@ -35,7 +35,7 @@ export class SocketFrame {
   readonly id: number;
   readonly #fields: unknown;
   readonly #text: string;
-  readonly #faults: Faults;
+  readonly #errors: DataErrors;
 
   /**
    * Parses a message in time slices. Throws `protocol` or `too-large`, which ends the connection, because an error
@@ -44,14 +44,14 @@ export class SocketFrame {
   static *read(text: string): Sliced<SocketFrame> {
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
     let fields: unknown;
-    const pieces = { areData: true };
-    const see: ChunkVisitor = (piece, depth) => void (pieces.areData &&= isData(piece, depth));
+    const chunks = { areData: true };
+    const onChunk: ChunkVisitor = (chunk, depth) => void (chunks.areData &&= isData(chunk, depth));
     try {
-      fields = yield* parseExactJsonInSlices(text, undefined, see, losesDigits);
+      fields = yield* parseExactJsonInSlices(text, undefined, onChunk, losesDigits);
     } catch (cause) {
-      throw new ClusterError('protocol', why, { cause });
+      throw new ClusterError('protocol', formatMessage, { cause });
     }
-    if (pieces.areData) {
+    if (chunks.areData) {
       yield* prepareLongValue(fields, text);
       return new SocketFrame(text, fields, {});
     }
@@ -59,12 +59,12 @@ export class SocketFrame {
     return new SocketFrame(text, fields, { value, input: yield* findDataErrorInSlices(readField(fields, 'input')) });
   }
 
-  private constructor(text: string, fields: unknown, faults: Faults) {
-    this.#faults = faults;
+  private constructor(text: string, fields: unknown, errors: DataErrors) {
+    this.#errors = errors;
     this.#text = text;
     this.#fields = fields;
     const [type, id] = [this.value('type'), this.value('id')];
-    if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', why);
+    if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', formatMessage);
     this.type = type;
     this.id = Number(id);
   }
@@ -100,8 +100,8 @@ export class SocketFrame {
    */
   data(name: DataName): unknown {
     const value = this.value(name);
-    const fault = this.#faults[name];
-    if (fault !== undefined) throw new ClusterError('invalid-value', fault.why, { ran: false });
+    const error = this.#errors[name];
+    if (error !== undefined) throw new ClusterError('invalid-value', error.why, { ran: false });
     return value;
   }
 
@@ -131,8 +131,8 @@ export class SocketFrame {
 
   headers(): Readonly<Record<string, string>> {
     const headers = this.value('headers') ?? {};
-    const fault = findStringMapError('headers', headers);
-    if (fault !== undefined) throw fault;
+    const error = findStringMapError('headers', headers);
+    if (error !== undefined) throw error;
     return { ...headers };
   }
 }

@@ -6,7 +6,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
-import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 import { patternsMax } from '../../cluster/access/pattern-size.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
@@ -30,13 +30,13 @@ export interface SocketParts extends Omit<
 }
 
 /** Maximum number of unauthenticated connections. */
-const strangersMax = 500;
+const unauthenticatedMax = 500;
 
 /** Accepts the WebSocket clients of `/api/socket`. */
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
   readonly #open = new Set<SocketConnection>();
-  readonly #strangers: UnauthenticatedLimit;
+  readonly #unauthenticated: UnauthenticatedLimit;
   readonly #gauge: Gauge;
   readonly #reading: ReadTimeSlice;
   /** Emits one message of a client per turn of the event loop, so that a fast client does not delay the others. */
@@ -60,22 +60,22 @@ export class SocketListener {
       dropped: consoleMetrics.socketDropped.in(metrics),
     };
     this.#reading = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
-    this.#strangers = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: strangersMax });
+    this.#unauthenticated = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: unauthenticatedMax });
     this.#gauge = consoleMetrics.sockets.in(metrics);
   }
 
   upgrade(message: IncomingMessage, socket: Duplex, head: Uint8Array): void {
     const request = toRequest(message, new CancelSource(), this.#parts.port.findClient(message));
     const found = this.#findRefusal(request);
-    const stranger = found === undefined ? this.#enter(message, request.from) : undefined;
-    if (stranger !== undefined) {
-      if (socket.destroyed) stranger.leave();
-      socket.once('close', () => stranger.leave());
+    const entry = found === undefined ? this.#enter(message, request.from) : undefined;
+    if (entry !== undefined) {
+      if (socket.destroyed) entry.leave();
+      socket.once('close', () => entry.leave());
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- ws only gives these bytes back to the socket
       const rest = head as Parameters<WebSocketServer['handleUpgrade']>[2];
       this.#server.handleUpgrade(message, socket, rest, (client) => {
         limitFrames(client, this.#reading);
-        this.#accept(client, request, stranger);
+        this.#accept(client, request, entry);
       });
       return;
     }
@@ -92,12 +92,16 @@ export class SocketListener {
   }
 
   #enter({ socket }: IncomingMessage, remote: string): UnauthenticatedConnection | undefined {
-    if (this.#open.size >= this.#parts.socketsMax && !this.#strangers.makeSpace(remote)) return undefined;
+    if (this.#open.size >= this.#parts.socketsMax && !this.#unauthenticated.makeSpace(remote)) return undefined;
     const before = socket.bytesRead;
-    return this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes: () => socket.bytesRead - before });
+    return this.#unauthenticated.enter({
+      remote,
+      drop: () => socket.destroy(),
+      countBytes: () => socket.bytesRead - before,
+    });
   }
 
-  #findRefusal(request: ConsoleRequest): PlainAnswer | undefined {
+  #findRefusal(request: ConsoleRequest): PlainResponse | undefined {
     const { guard, origins, logger } = this.#parts;
     // A framework does not strip the console's mount path from an upgrade request.
     if (!request.path.endsWith('/api/socket')) return refusal(404, 'WebSocket clients connect to /api/socket');
@@ -116,8 +120,8 @@ export class SocketListener {
     return refused;
   }
 
-  #accept(client: WebSocket, request: ConsoleRequest, stranger: UnauthenticatedConnection): void {
-    const connection = new SocketConnection(this.#parts, client, request, () => stranger.leave());
+  #accept(client: WebSocket, request: ConsoleRequest, entry: UnauthenticatedConnection): void {
+    const connection = new SocketConnection(this.#parts, client, request, () => entry.leave());
     this.#gauge.set(this.#open.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(data));
     client.on('ping', () => connection.countUnread());
@@ -146,7 +150,7 @@ export class WebSocketOnlyMessage extends IncomingMessage {
     return this.requestsUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
   }
 
-  set upgrade(asks: boolean) {
-    this.requestsUpgrade = asks;
+  set upgrade(isRequested: boolean) {
+    this.requestsUpgrade = isRequested;
   }
 }

@@ -1,14 +1,14 @@
 import { textToBytes } from '../../base/text.js';
 import type { WriteTimeSlice } from '../../io/transport/write-time-slice.js';
-import { toEventText } from './short-event.js';
+import { toEventMessage } from './short-event.js';
 
 /** The JSON of a message. A long message is already encoded as UTF-8. */
-export type SocketText = string | Uint8Array;
+export type SocketMessage = string | Uint8Array;
 
 /** The socket to which an outbox writes. */
 export interface OutboxSocket {
   /** Writes one message. `SocketOutbox.onWritten` MUST be called once for each write. */
-  write(text: SocketText): void;
+  write(text: SocketMessage): void;
   /** Checks whether the socket has buffered data that the operating system has not accepted yet. */
   isBehind(): boolean;
   /**
@@ -19,18 +19,18 @@ export interface OutboxSocket {
 }
 
 /** An entry of the queue. */
-interface Place {
-  text: SocketText;
+interface QueueEntry {
+  text: SocketMessage;
   /**
    * `due`: the message is not available yet, and `text` is its fallback. `ready`: the entry can be written. `lines`:
    * `text` packs several short messages as UTF-8, each followed by a line feed, which their JSON never contains.
    */
   state: 'due' | 'ready' | 'lines';
-  readonly copies?: Copies;
+  readonly copies?: FanOut;
 }
 
 /** One event for several subscriptions. Its messages are only built when they are written. */
-interface Copies {
+interface FanOut {
   readonly afterId: string;
   readonly ids: number[];
   /** Approximate length of one message, in characters. */
@@ -38,7 +38,7 @@ interface Copies {
 }
 
 const shortLength = 1024;
-const linesPerPlace = 32;
+const linesPerEntry = 32;
 /**
  * Bounds of the number of short messages that are written to a socket while it is behind. Each costs some heap objects
  * and a callback there.
@@ -50,7 +50,7 @@ const lineFeed = 10;
  * The ordered send queue of one WebSocket, used by `SocketConnection`. A message waits here while an earlier one is
  * still being serialized, until the write time slice has room, or while the client is slow.
  *
- * The queue is `#places` followed by `#lines`, and is always written in that order. An entry in the state `due` blocks
+ * The queue is `#entries` followed by `#lines`, and is always written in that order. An entry in the state `due` blocks
  * all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
  * subscriptions is queued as a list of ids. `#waitingLength` is the total length of the queue, and is 0 exactly if the
  * queue is empty.
@@ -58,13 +58,13 @@ const lineFeed = 10;
 export class SocketOutbox {
   readonly #timeSlice: WriteTimeSlice;
   readonly #socket: OutboxSocket;
-  readonly #places = new Set<Place>();
-  /** Short messages that are not packed yet. They come after all of `#places`. */
+  readonly #entries = new Set<QueueEntry>();
+  /** Short messages that are not packed yet. They come after all of `#entries`. */
   #lines: string[] = [];
   /**
    * The fan-out at the tail of the queue, to which further ids can be added. Undefined if the tail is anything else.
    */
-  #copies: Copies | undefined;
+  #openFanOut: FanOut | undefined;
   /** The event of the last `sendEvent` call. */
   #afterId = '';
   /** How often `#afterId` has been repeated in a row. */
@@ -78,11 +78,11 @@ export class SocketOutbox {
    */
   #window = windowMin;
   /** Number of writes whose `onWritten` is outstanding. */
-  #openWrites = 0;
+  #pendingWrites = 0;
   /** The callback of `finish`, until the queue is empty. */
   #afterLast: (() => void) | undefined;
   /** True while `#takeTurn` is registered with the time slice. */
-  #hasTurnPlanned = false;
+  #isTurnScheduled = false;
   /**
    * Number of entries that the current turn may still write. Later messages wait for the next turn, so that other
    * clients are served.
@@ -99,7 +99,7 @@ export class SocketOutbox {
     return this.#waitingLength;
   }
 
-  send(text: SocketText): void {
+  send(text: SocketMessage): void {
     this.#timeSlice.count(text.length);
     if (typeof text === 'string' && text.length <= shortLength) this.#addLine(text);
     else this.#add({ text, state: 'ready' });
@@ -107,51 +107,51 @@ export class SocketOutbox {
   }
 
   /**
-   * Sends `toEventText(id, afterId)`. If one event goes to very many subscriptions of this socket, only their ids are
+   * Sends `toEventMessage(id, afterId)`. If one event goes to very many subscriptions of this socket, only their ids are
    * queued, which keeps the work per subscription small. Returns false if it only added an id to an existing entry.
    */
   sendEvent(id: number, afterId: string): boolean {
     this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
     this.#afterId = afterId;
-    if (this.#repeats < linesPerPlace || afterId.length > shortLength) {
-      this.send(toEventText(id, afterId));
+    if (this.#repeats < linesPerEntry || afterId.length > shortLength) {
+      this.send(toEventMessage(id, afterId));
       return true;
     }
-    const open = this.#copies;
-    const hasCapacity = open?.afterId === afterId && open.ids.length < linesPerPlace;
-    const copies = hasCapacity ? open : this.#openCopies(id, afterId);
-    copies.ids.push(id);
-    this.#waitingLength += copies.length;
-    this.#timeSlice.count(copies.length);
+    const open = this.#openFanOut;
+    const hasCapacity = open?.afterId === afterId && open.ids.length < linesPerEntry;
+    const fanOut = hasCapacity ? open : this.#addFanOut(id, afterId);
+    fanOut.ids.push(id);
+    this.#waitingLength += fanOut.length;
+    this.#timeSlice.count(fanOut.length);
     if (!hasCapacity) this.#proceed();
     return !hasCapacity;
   }
 
   /**
-   * Reserves a position in the queue for a message that is not available yet. `standIn` is sent instead if the promise
+   * Reserves a position in the queue for a message that is not available yet. `fallback` is sent instead if the promise
    * rejects, or if `finish` is called first.
    */
-  sendLater(text: Promise<SocketText>, standIn: string): void {
-    const place: Place = { text: standIn, state: 'due' };
-    const fill = (given: SocketText): void => {
-      if (place.state !== 'due' || !this.#places.has(place)) return;
-      this.#waitingLength += given.length - standIn.length;
-      [place.text, place.state] = [given, 'ready'];
+  sendLater(text: Promise<SocketMessage>, fallback: string): void {
+    const entry: QueueEntry = { text: fallback, state: 'due' };
+    const fill = (given: SocketMessage): void => {
+      if (entry.state !== 'due' || !this.#entries.has(entry)) return;
+      this.#waitingLength += given.length - fallback.length;
+      [entry.text, entry.state] = [given, 'ready'];
       this.#proceed();
     };
-    this.#add(place);
-    text.then(fill, () => fill(standIn));
+    this.#add(entry);
+    text.then(fill, () => fill(fallback));
   }
 
   onWritten(): void {
-    this.#openWrites -= 1;
+    this.#pendingWrites -= 1;
     this.#proceed();
   }
 
   /** Schedules the writing of the queue, and immediately writes any excess over `waitingMax`. */
   readonly #proceed = (): void => {
-    if (!this.#hasTurnPlanned && this.#canWrite()) {
-      this.#hasTurnPlanned = true;
+    if (!this.#isTurnScheduled && this.#canWrite()) {
+      this.#isTurnScheduled = true;
       this.#timeSlice.write(this.#takeTurn);
     }
     while (this.#waitingLength > this.#socket.waitingMax() && this.#canWrite()) this.#writeNext();
@@ -164,40 +164,40 @@ export class SocketOutbox {
   finish(afterLast: () => void): void {
     if (this.#waitingLength === 0) return afterLast();
     this.#afterLast = afterLast;
-    for (const place of this.#places) if (place.state === 'due') place.state = 'ready';
+    for (const entry of this.#entries) if (entry.state === 'due') entry.state = 'ready';
     this.#proceed();
   }
 
   /** Drops all queued messages. */
   clear(): void {
-    this.#places.clear();
-    this.#copies = undefined;
+    this.#entries.clear();
+    this.#openFanOut = undefined;
     this.#lines = [];
     this.#waitingLength = 0;
   }
 
   readonly #takeTurn = (): boolean => {
-    if (this.#stepsLeft === 0) this.#stepsLeft = this.#places.size + 1;
+    if (this.#stepsLeft === 0) this.#stepsLeft = this.#entries.size + 1;
     if (this.#canWrite()) this.#writeNext();
     this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
     if (this.#stepsLeft > 0) return true;
-    this.#hasTurnPlanned = false;
+    this.#isTurnScheduled = false;
     if (this.#canWrite()) this.#timeSlice.writeLater(this.#proceed);
     return false;
   };
 
   #canWrite(): boolean {
     if (this.#waitingLength === 0) return false;
-    if (this.#unwritten >= this.#window && this.#openWrites > 0 && this.#socket.isBehind()) return false;
-    const [first] = this.#places;
+    if (this.#unwritten >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
+    const [first] = this.#entries;
     return first?.state !== 'due';
   }
 
   #addLine(text: string): void {
-    this.#copies = undefined;
+    this.#openFanOut = undefined;
     this.#lines.push(text);
     this.#waitingLength += text.length;
-    if (this.#lines.length >= linesPerPlace) this.#packLines();
+    if (this.#lines.length >= linesPerEntry) this.#packLines();
   }
 
   /** Packs `#lines` into one entry of bytes, which are stored outside the heap. */
@@ -209,17 +209,17 @@ export class SocketOutbox {
     this.#add({ text, state: 'lines' });
   }
 
-  #openCopies(id: number, afterId: string): Copies {
-    const copies = { afterId, ids: [], length: toEventText(id, afterId).length };
-    this.#add({ text: '', state: 'ready', copies });
-    return copies;
+  #addFanOut(id: number, afterId: string): FanOut {
+    const fanOut = { afterId, ids: [], length: toEventMessage(id, afterId).length };
+    this.#add({ text: '', state: 'ready', copies: fanOut });
+    return fanOut;
   }
 
-  #add(place: Place): void {
+  #add(entry: QueueEntry): void {
     this.#packLines();
-    this.#copies = place.copies;
-    this.#places.add(place);
-    this.#waitingLength += place.text.length;
+    this.#openFanOut = entry.copies;
+    this.#entries.add(entry);
+    this.#waitingLength += entry.text.length;
   }
 
   #writeNext(): void {
@@ -231,17 +231,17 @@ export class SocketOutbox {
   }
 
   #writeFirst(): void {
-    const [place] = this.#places;
-    if (place === undefined) {
+    const [entry] = this.#entries;
+    if (entry === undefined) {
       const lines = this.#lines;
       this.#lines = [];
       this.#waitingLength = 0;
       for (const line of lines) this.#write(line);
       return;
     }
-    const { text, state, copies } = place;
-    this.#places.delete(place);
-    if (copies !== undefined) return this.#writeCopies(copies);
+    const { text, state, copies } = entry;
+    this.#entries.delete(entry);
+    if (copies !== undefined) return this.#writeFanOut(copies);
     this.#waitingLength -= text.length;
     if (state !== 'lines' || typeof text === 'string') return this.#write(text);
     for (let from = 0, end = 0; from < text.length; from = end + 1) {
@@ -250,19 +250,19 @@ export class SocketOutbox {
     }
   }
 
-  #writeCopies(copies: Copies): void {
-    if (copies === this.#copies) this.#copies = undefined;
-    this.#waitingLength -= copies.ids.length * copies.length;
-    for (const id of copies.ids) this.#write(toEventText(id, copies.afterId));
+  #writeFanOut(fanOut: FanOut): void {
+    if (fanOut === this.#openFanOut) this.#openFanOut = undefined;
+    this.#waitingLength -= fanOut.ids.length * fanOut.length;
+    for (const id of fanOut.ids) this.#write(toEventMessage(id, fanOut.afterId));
   }
 
-  #write(text: SocketText): void {
+  #write(text: SocketMessage): void {
     if (!this.#socket.isBehind()) {
       if (this.#unwritten >= this.#window) this.#window = Math.min(2 * this.#window, windowMax);
       this.#unwritten = 0;
     }
     if (text.length <= shortLength) this.#unwritten += 1;
-    this.#openWrites += 1;
+    this.#pendingWrites += 1;
     this.#socket.write(text);
   }
 }

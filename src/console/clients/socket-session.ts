@@ -66,7 +66,7 @@ const operationsMax = 1000;
  * A subscription that expands to more alternatives per pattern than this, on average, may be deferred to a later turn.
  */
 const promptAlternativesMax = 8;
-const firstCredit = 64;
+const initialCredit = 64;
 
 /**
  * Executes the messages of one authenticated WebSocket client: subscribe, publish, request, call and stream.
@@ -101,7 +101,7 @@ export class SocketSession {
     else if (frame.type === 'more') {
       if (open !== undefined) open.credit += frame.findCount('count') ?? 1;
       open?.wake?.();
-    } else if (open === undefined) void this.#answer(frame);
+    } else if (open === undefined) void this.#respond(frame);
     else throw new ClusterError('protocol', `the id ${frame.id} is in use`);
   }
 
@@ -115,10 +115,10 @@ export class SocketSession {
     for (const { end } of this.#operations.values()) end.cancel('the client has gone');
   }
 
-  async #answer(frame: SocketFrame): Promise<void> {
+  async #respond(frame: SocketFrame): Promise<void> {
     const { id, type } = frame;
     const { send } = this.#parts;
-    const operation: Operation = { end: new CancelSource(), credit: firstCredit };
+    const operation: Operation = { end: new CancelSource(), credit: initialCredit };
     const { end } = operation;
     this.#operations.set(id, operation);
     end.listen(() => {
@@ -237,25 +237,25 @@ export class SocketSession {
     });
     for (const pattern of patterns) caller().principal.requirePattern(pattern);
     const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
-      onGap: () => this.#miss(id, undefined),
-      onDropped: (dropped) => this.#miss(id, dropped),
+      onGap: () => this.#recordGap(id, undefined),
+      onDropped: (dropped) => this.#recordGap(id, dropped),
     });
     end.listen(() => subscription.stop());
     // A timeout is only reported as a gap, so that one slow node does not block the events of the others.
-    await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#miss(id, undefined));
+    await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#recordGap(id, undefined));
   }
 
   #deliver(id: number, event: BusEvent, reader: object): void {
     const { caller, isFull } = this.#parts;
     if (!caller().principal.allows('receive', event)) return;
-    if (isFull()) this.#miss(id, 1);
+    if (isFull()) this.#recordGap(id, 1);
     else {
       this.#sendGaps();
       try {
         this.#sendEvent(id, event, reader);
       } catch (error) {
         // An event from this process may not be serializable as JSON. The bus reports the rethrown error.
-        this.#miss(id, 1);
+        this.#recordGap(id, 1);
         throw error;
       }
     }
@@ -270,7 +270,7 @@ export class SocketSession {
   #writeEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasCapacity, dropped } = this.#parts;
     const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasCapacity);
-    if (json === noCapacity) return this.#miss(id, 1);
+    if (json === noCapacity) return this.#recordGap(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
       longValues.short.store(event, text);
@@ -285,7 +285,7 @@ export class SocketSession {
     send(before + json + after);
   }
 
-  #miss(id: number, count: number | undefined): void {
+  #recordGap(id: number, count: number | undefined): void {
     if (!this.#operations.has(id)) return;
     this.#parts.dropped.add(count ?? 0);
     const before = this.#gaps.has(id) ? this.#gaps.get(id) : 0;

@@ -5,27 +5,27 @@ import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import type { NodeFigures } from '../../node/summary/node-figures.js';
 import type { Round } from './fleet-figures.js';
-import { askOlder } from './legacy-figures.js';
+import { fetchLegacyFigures } from './legacy-figures.js';
 
 /** The services that contribute to the figures. A node that runs none of them is not queried. */
 const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);
 const timeoutMs = 5000;
 
 /** Fetches the figures of all contributing nodes. Never rejects. */
-export async function askFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
+export async function fetchFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
   const [atMs, nowMs] = [clock.wallMs(), clock.now()];
   const names = new Set(services.flatMap((name) => rpc.instances(name).map(({ node }) => node)));
-  const able = new Set(nodesOf(rpc, nodeWires.figures.service, nodeWires.figures.name));
-  const askOne = async (node: string): Promise<readonly [string, NodeFigures | undefined]> => {
+  const nodesWithMethod = new Set(nodesOf(rpc, nodeWires.figures.service, nodeWires.figures.name));
+  const fetchOne = async (node: string): Promise<readonly [string, NodeFigures | undefined]> => {
     try {
-      const asked = able.has(node)
+      const response = nodesWithMethod.has(node)
         ? callWire(rpc, nodeWires.figures, undefined, { node, timeoutMs })
-        : askOlder(rpc, node, timeoutMs);
-      return [node, await asked];
+        : fetchLegacyFigures(rpc, node, timeoutMs);
+      return [node, await response];
     } catch (error) {
       logger.debug('a node has not given its figures', { node, error });
       return [node, undefined];
     }
   };
-  return { atMs, nowMs, nodes: new Map(await Promise.all(Array.from(names, askOne))) };
+  return { atMs, nowMs, nodes: new Map(await Promise.all(Array.from(names, fetchOne))) };
 }

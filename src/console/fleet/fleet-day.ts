@@ -34,7 +34,7 @@ export class FleetDay {
     for (const [key, bytes] of store?.table(table).entries() ?? []) {
       try {
         const figures = toFigures(JSON.parse(bytesToText(bytes)));
-        this.#minutes.set(placeOf(figures), figures);
+        this.#minutes.set(minuteOfDay(figures), figures);
       } catch (error) {
         logger.debug('a stored minute of the fleet cannot be read', { key, error });
       }
@@ -43,17 +43,17 @@ export class FleetDay {
 
   /** Adds a minute, unless that minute is already present with at least as many figures. */
   add(figures: FleetFigures): void {
-    const known = this.#minutes.get(placeOf(figures));
+    const known = this.#minutes.get(minuteOfDay(figures));
     if (known?.atMs === figures.atMs && Object.keys(known).length >= Object.keys(figures).length) return;
     if (known !== undefined) this.#unstored.delete(known);
-    this.#minutes.set(placeOf(figures), figures);
+    this.#minutes.set(minuteOfDay(figures), figures);
     if (this.#store !== undefined) this.#unstored.add(figures);
   }
 
   /** Returns the minutes of the 24 hours before `wallMs`, oldest first. */
   list(wallMs: number): readonly FleetFigures[] {
     return [...this.#minutes.values()]
-      .filter((figures) => isOfDay(figures, wallMs))
+      .filter((figures) => isWithinLastDay(figures, wallMs))
       .toSorted((left, right) => left.atMs - right.atMs);
   }
 
@@ -62,7 +62,7 @@ export class FleetDay {
     if (this.#unstored.size === 0) return;
     const changes = Array.from(this.#unstored, (figures) => ({
       table,
-      key: String(placeOf(figures)),
+      key: String(minuteOfDay(figures)),
       value: textToBytes(JSON.stringify(figures)),
     }));
     try {
@@ -76,7 +76,7 @@ export class FleetDay {
 }
 
 /** Checks whether a minute is within the last 24 hours. A clock that was wrong can leave minutes in the future. */
-export function isOfDay({ atMs }: FleetFigures, wallMs: number): boolean {
+export function isWithinLastDay({ atMs }: FleetFigures, wallMs: number): boolean {
   return atMs > wallMs - (minutesMax - 0.5) * minuteMs && atMs < wallMs + minuteMs / 2;
 }
 
@@ -87,13 +87,13 @@ export function isOfDay({ atMs }: FleetFigures, wallMs: number): boolean {
 export function toColumns(minutes: readonly FleetFigures[], names: readonly Figure[], wallMs: number): DayColumns {
   const endMs = Math.max(minutes.at(-1)?.atMs ?? 0, (Math.floor(wallMs / minuteMs) - 1) * minuteMs);
   const byTime = new Map(minutes.map((one) => [one.atMs, one]));
-  const rows = Array.from({ length: minutesMax }, (_, place) =>
-    byTime.get(endMs - (minutesMax - 1 - place) * minuteMs),
+  const rows = Array.from({ length: minutesMax }, (_, index) =>
+    byTime.get(endMs - (minutesMax - 1 - index) * minuteMs),
   );
   return { endMs, columns: Object.fromEntries(names.map((name) => [name, rows.map((row) => row?.[name] ?? null)])) };
 }
 
-function placeOf({ atMs }: FleetFigures): number {
+function minuteOfDay({ atMs }: FleetFigures): number {
   return Math.floor(atMs / minuteMs) % minutesMax;
 }
 

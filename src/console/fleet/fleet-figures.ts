@@ -60,9 +60,9 @@ export function roundToFigures(round: Round, before: Round | undefined): FleetFi
   return { atMs: round.atMs, ...Object.fromEntries(sums) };
 }
 
-function findRate(own: NodeFigures, before: NodeFigures | undefined, passedMs: number): number | undefined {
+function findRate(own: NodeFigures, before: NodeFigures | undefined, elapsedMs: number): number | undefined {
   // The node has started since the previous round, so all its reports fall into this interval.
-  if (own.upMs < passedMs) return (1000 * own.reports) / passedMs;
+  if (own.upMs < elapsedMs) return (1000 * own.reports) / elapsedMs;
   if (before === undefined || own.upMs <= before.upMs || own.reports < before.reports) return undefined;
   return (1000 * (own.reports - before.reports)) / (own.upMs - before.upMs);
 }

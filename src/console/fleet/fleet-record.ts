@@ -5,8 +5,8 @@ import { onGrid } from '../../base/time/grid.js';
 import type { HostNode } from '../../host/host-node.js';
 import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
-import { askFigures } from './ask-figures.js';
-import { FleetDay, isOfDay, minuteMs } from './fleet-day.js';
+import { fetchFigures } from './ask-figures.js';
+import { FleetDay, isWithinLastDay, minuteMs } from './fleet-day.js';
 import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.js';
 
 const fleetContract = defineService('scalebus.fleet', {
@@ -21,7 +21,7 @@ const { minutes } = wiresOf(fleetContract);
 const recordersMax = 3;
 const storePeriodMs = 10 * minuteMs;
 /** How long the current figures are cached for all viewers. */
-const freshMs = 2000;
+const cacheMs = 2000;
 const copyTimeoutMs = 2000;
 
 /**
@@ -38,7 +38,7 @@ export class FleetRecord {
   #recorded: Round | undefined;
   /** The latest round that was fetched for a viewer. */
   #viewed: Round | undefined;
-  #present: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
+  #current: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
   /** Wall time up to which the minutes of the other consoles have been copied. */
   #copiedMs = 0;
   #copying: Promise<void> | undefined;
@@ -60,10 +60,10 @@ export class FleetRecord {
   /** Returns the current figures. The first result may omit `reports`, because a rate needs two rounds. */
   readCurrent(): Promise<FleetFigures> {
     const nowMs = this.#node.parts.clock.now();
-    if (this.#present === undefined || nowMs >= this.#present.untilMs) {
-      this.#present = { untilMs: nowMs + freshMs, figures: this.#askPresent() };
+    if (this.#current === undefined || nowMs >= this.#current.untilMs) {
+      this.#current = { untilMs: nowMs + cacheMs, figures: this.#fetchCurrent() };
     }
-    return this.#present.figures;
+    return this.#current.figures;
   }
 
   /** Returns one entry for each known minute, oldest first. */
@@ -72,11 +72,11 @@ export class FleetRecord {
     return this.#day.list(this.#node.parts.clock.wallMs());
   }
 
-  async #askPresent(): Promise<FleetFigures> {
+  async #fetchCurrent(): Promise<FleetFigures> {
     const earlier = [this.#viewed, this.#recorded];
-    const round = await askFigures(this.#rpc, this.#node.parts);
+    const round = await fetchFigures(this.#rpc, this.#node.parts);
     const isUseful = ({ nowMs }: Round): boolean =>
-      round.nowMs - nowMs >= freshMs / 2 && round.nowMs - nowMs < 1.5 * minuteMs;
+      round.nowMs - nowMs >= cacheMs / 2 && round.nowMs - nowMs < 1.5 * minuteMs;
     this.#viewed = round;
     return roundToFigures(round, earlier.filter((one) => one !== undefined).find(isUseful));
   }
@@ -85,7 +85,7 @@ export class FleetRecord {
     const before = this.#recorded;
     this.#recorded = undefined;
     if (!this.#findRecorders().includes(this.#node.name)) return;
-    const round = await askFigures(this.#rpc, this.#node.parts);
+    const round = await fetchFigures(this.#rpc, this.#node.parts);
     if (before === undefined) await this.#copy();
     if (this.#isStopped) return;
     this.#recorded = round;
@@ -120,7 +120,7 @@ export class FleetRecord {
     );
     for (const result of results) {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
-      else for (const figures of result.value) if (isOfDay(figures, clock.wallMs())) this.#day.add(figures);
+      else for (const figures of result.value) if (isWithinLastDay(figures, clock.wallMs())) this.#day.add(figures);
     }
     // Advance cautiously: the newest minute may not be recorded yet, and a console that has just started has not copied
     // the history yet.

@@ -4,14 +4,18 @@ import { callWire } from '../../host/operations/ask-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
 
-const olderConsumers = 'scalebus_consumer_waiting';
+const legacyConsumersMetric = 'scalebus_consumer_waiting';
 
 /**
  * Derives the figures of an older node from its statistics. Such a node sums all states of a bridge, and counts a
  * bridge's queue as a consumer, so those two figures are unknown if its bridge metric is not zero.
  */
-export async function askOlder(rpc: RpcApi, node: string, timeoutMs: number): Promise<NodeFigures | undefined> {
-  const query = { rowsMax: 1, metrics: Object.values({ ...figureMetrics, consumers: olderConsumers }) };
+export async function fetchLegacyFigures(
+  rpc: RpcApi,
+  node: string,
+  timeoutMs: number,
+): Promise<NodeFigures | undefined> {
+  const query = { rowsMax: 1, metrics: Object.values({ ...figureMetrics, consumers: legacyConsumersMetric }) };
   const { totals } = await callWire(rpc, nodeWires.stats, query, { node, timeoutMs });
   if (totals === undefined) return undefined;
   const read = (name: string): number => totals.metrics[name] ?? 0;
@@ -23,7 +27,7 @@ export async function askOlder(rpc: RpcApi, node: string, timeoutMs: number): Pr
     reports: read(`${figureMetrics.reports}:published`),
     alarms: read(figureMetrics.alarms),
     bridges: hasBridges ? undefined : 0,
-    consumers: hasBridges && read(olderConsumers) > 0 ? undefined : read(olderConsumers),
+    consumers: hasBridges && read(legacyConsumersMetric) > 0 ? undefined : read(legacyConsumersMetric),
     edges: read(figureMetrics.edges),
   };
 }

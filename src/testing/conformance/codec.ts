@@ -45,7 +45,7 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
         for (let length = 0; length < Math.min(bytes.length, 200); length += 1) {
           decodeQuietly(codec, bytes.slice(0, length));
         }
-        for (let round = 0; round < 200; round += 1) decodeQuietly(codec, damage(bytes, random));
+        for (let round = 0; round < 200; round += 1) decodeQuietly(codec, corrupt(bytes, random));
       }
     });
   });
@@ -173,10 +173,10 @@ function drawBytes(random: Random, lengthMax: number): Uint8Array {
   );
 }
 
-function damage(bytes: Uint8Array, random: Random): Uint8Array {
-  const damaged = bytes.slice(0, 2000);
-  for (let round = 0; round < 3; round += 1) damaged[random.below(Math.max(1, damaged.length))] = random.below(256);
-  return damaged;
+function corrupt(bytes: Uint8Array, random: Random): Uint8Array {
+  const corrupted = bytes.slice(0, 2000);
+  for (let round = 0; round < 3; round += 1) corrupted[random.below(Math.max(1, corrupted.length))] = random.below(256);
+  return corrupted;
 }
 
 function decodeQuietly(codec: Codec, bytes: Uint8Array): void {

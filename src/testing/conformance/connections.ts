@@ -41,11 +41,11 @@ export function checkConnections(
   make: (lingerMs?: number) => Promise<ConnectionsFixture>,
 ): void {
   describeCases(runner, `${name} as connections`, cases, async (check, title) =>
-    useFixture(new TestNetwork(await make(title === waitsForLinger ? 300 : undefined)), check),
+    useFixture(new TestNetwork(await make(title === lingerTestTitle ? 300 : undefined)), check),
   );
 }
 
-const waitsForLinger = 'gives up an end that the other side never takes';
+const lingerTestTitle = 'gives up an end that the other side never takes';
 
 type Case = (network: TestNetwork) => Promise<void>;
 
@@ -190,7 +190,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual([right.length, right.ends], [10_000, ['ended']]);
   },
 
-  [waitsForLinger]: async (network) => {
+  [lingerTestTitle]: async (network) => {
     const { left, right } = await network.pair();
     right.connection.pause();
     left.connection.write(new Uint8Array(network.fixture.floodBytes));
@@ -251,8 +251,8 @@ const cases: Readonly<Record<string, Case>> = {
     const recorded = network.accepted.map((connection) => new RecordingEnd(connection));
     dialed.forEach((connection, index) => connection.write(new Uint8Array(3).fill(index)));
     await network.until(() => recorded.every((one) => one.length === 3));
-    const heard = recorded.map((one) => one.bytes().join(',')).toSorted();
-    assert.deepEqual(heard, Array.from({ length: 20 }, (_, index) => `${index},${index},${index}`).toSorted());
+    const received = recorded.map((one) => one.bytes().join(',')).toSorted();
+    assert.deepEqual(received, Array.from({ length: 20 }, (_, index) => `${index},${index},${index}`).toSorted());
   },
 };
 

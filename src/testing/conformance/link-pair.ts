@@ -57,17 +57,21 @@ export class LinkPair {
     return { left: leftLink, right: rightLink };
   }
 
-  open(link: Link, fields: Partial<StreamRequest> & { readonly interaction: Interaction }, ear: RecordingSink): Stream {
-    const stream = link.open(request(fields), ear);
+  open(
+    link: Link,
+    fields: Partial<StreamRequest> & { readonly interaction: Interaction },
+    sink: RecordingSink,
+  ): Stream {
+    const stream = link.open(request(fields), sink);
     assert.ok(typeof stream !== 'string', 'a stream');
     return stream;
   }
 
   /** Sends a request that expects one response, and returns the sink that records it. */
   sendRequest(link: Link, data: Uint8Array): RecordingSink {
-    const ear = new RecordingSink();
-    this.open(link, { interaction: 'response', data }, ear);
-    return ear;
+    const sink = new RecordingSink();
+    this.open(link, { interaction: 'response', data }, sink);
+    return sink;
   }
 
   serve(kind: StreamRequest['kind'], accept: (incoming: IncomingStream) => StreamSink): void {
@@ -82,16 +86,16 @@ export class LinkPair {
   }
 
   /**
-   * Accepts streams of this kind on the right side, with `ear` as their sink. The returned object is updated with the
+   * Accepts streams of this kind on the right side, with `sink` as their sink. The returned object is updated with the
    * latest stream.
    */
-  incoming(kind: StreamRequest['kind'], ear: RecordingSink): OpenedStream {
+  incoming(kind: StreamRequest['kind'], sink: RecordingSink): OpenedStream {
     const opened: OpenedStream = { stream: undefined, first: '' };
     this.serve(kind, (incoming) => {
       this.seenCount += 1;
       opened.stream = incoming.stream;
-      opened.first = textOf(incoming.payload);
-      return ear;
+      opened.first = formatPayload(incoming.payload);
+      return sink;
     });
     return opened;
   }
@@ -111,14 +115,14 @@ export class LinkPair {
         stream.complete();
       }
     };
-    const ear = new RecordingSink();
-    ear.onMoreCredit = fill;
+    const sink = new RecordingSink();
+    sink.onMoreCredit = fill;
     fill();
-    return ear;
+    return sink;
   }
 }
 
-/** An incoming stream, and the payload of its request as formatted by `textOf`. */
+/** An incoming stream, and the payload of its request as formatted by `formatPayload`. */
 export interface OpenedStream {
   stream: Stream | undefined;
   first: string;
@@ -146,7 +150,7 @@ export class RecordingSink implements StreamSink {
     if (this.recordsPayloads) {
       this.last = payload.data().slice();
       this.lengths.push(payload.dataLength);
-      this.events.push(`next ${textOf(payload)}`);
+      this.events.push(`next ${formatPayload(payload)}`);
     }
     this.onItem?.();
     this.onPayload?.(payload);
@@ -157,10 +161,10 @@ export class RecordingSink implements StreamSink {
     this.#end();
   }
 
-  onFail(fault: StreamFault): void {
-    this.fault = fault;
+  onFail(error: StreamFault): void {
+    this.fault = error;
     this.events.push(
-      fault.kind === 'remote' ? `fail 0x${fault.code.toString(16)} ${bytesToText(fault.data)}` : `lost ${fault.reason}`,
+      error.kind === 'remote' ? `fail 0x${error.code.toString(16)} ${bytesToText(error.data)}` : `lost ${error.reason}`,
     );
     this.#end();
   }
@@ -186,7 +190,7 @@ export function request(fields: Partial<StreamRequest> & { readonly interaction:
 }
 
 /** Formats a payload as `metadata|data`. Long data is replaced by its length. */
-export function textOf(payload: PayloadView): string {
+export function formatPayload(payload: PayloadView): string {
   const data = payload.dataLength > 100 ? `${payload.dataLength} bytes` : bytesToText(payload.data());
   return `${bytesToText(payload.metadata())}|${data}`;
 }

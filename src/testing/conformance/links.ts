@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { emptyBytes, sameBytes } from '../../base/bytes.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { streamErrorCodes } from '../../cluster/link/api.js';
-import { type LinksFixture, LinkPair, pattern, RecordingSink, request, textOf } from './link-pair.js';
+import { type LinksFixture, LinkPair, pattern, RecordingSink, request, formatPayload } from './link-pair.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 
 /** Tests that every implementation of `Links` must pass. */
@@ -32,15 +32,15 @@ const cases: Readonly<Record<string, Case>> = {
     const seen: string[] = [];
     pair.serve('rpc', (incoming) => {
       seen.push(
-        `${incoming.interaction} ${incoming.metadataForm} ${textOf(incoming.payload)} ${incoming.stream.credit}`,
+        `${incoming.interaction} ${incoming.metadataForm} ${formatPayload(incoming.payload)} ${incoming.stream.credit}`,
       );
       incoming.stream.nextAndComplete(textToBytes('answer'), textToBytes('pong'));
       return new RecordingSink();
     });
-    const ear = new RecordingSink();
-    pair.open(left, { interaction: 'response', metadata: textToBytes('who'), data: textToBytes('ping') }, ear);
-    await pair.until(() => ear.isOver);
-    assert.deepEqual(ear.events, ['next answer|pong', 'complete']);
+    const recorder = new RecordingSink();
+    pair.open(left, { interaction: 'response', metadata: textToBytes('who'), data: textToBytes('ping') }, recorder);
+    await pair.until(() => recorder.isOver);
+    assert.deepEqual(recorder.events, ['next answer|pong', 'complete']);
     assert.deepEqual(seen, ['response scalebus who|ping 1']);
   },
 
@@ -52,11 +52,11 @@ const cases: Readonly<Record<string, Case>> = {
         return new RecordingSink();
       });
     }
-    const ears = [left, right].flatMap((link) =>
+    const recorders = [left, right].flatMap((link) =>
       [1, 2, 3].map((count) => pair.sendRequest(link, textToBytes(`${link.id} ${count}`))),
     );
-    await pair.until(() => ears.every((ear) => ear.isOver));
-    for (const ear of ears) assert.equal(ear.events[1], 'complete');
+    await pair.until(() => recorders.every((recorder) => recorder.isOver));
+    for (const recorder of recorders) assert.equal(recorder.events[1], 'complete');
   },
 
   'carries empty payloads and answers without an item': async (pair) => {
@@ -78,7 +78,7 @@ const cases: Readonly<Record<string, Case>> = {
     const { left } = await pair.links();
     const seen: string[] = [];
     pair.serve('rpc', (incoming) => {
-      seen.push(textOf(incoming.payload));
+      seen.push(formatPayload(incoming.payload));
       return new RecordingSink();
     });
     for (let count = 0; count < 100; count += 1) {
@@ -94,43 +94,43 @@ const cases: Readonly<Record<string, Case>> = {
     pair.serve('rpc', (incoming) =>
       pair.produce(incoming, () => (count < 10 ? textToBytes(`${(count += 1)}`) : undefined)),
     );
-    const ear = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'stream', credit: 3 }, ear);
-    await pair.until(() => ear.items === 3);
+    const recorder = new RecordingSink();
+    const stream = pair.open(left, { interaction: 'stream', credit: 3 }, recorder);
+    await pair.until(() => recorder.items === 3);
     await pair.rest();
-    assert.equal(ear.items, 3);
+    assert.equal(recorder.items, 3);
     assert.equal(count, 3);
     stream.request(4);
-    await pair.until(() => ear.items === 7);
+    await pair.until(() => recorder.items === 7);
     await pair.rest();
-    assert.equal(ear.items, 7);
+    assert.equal(recorder.items, 7);
     stream.request(100);
-    await pair.until(() => ear.isOver);
-    assert.deepEqual(ear.events.slice(-2), ['next |10', 'complete']);
+    await pair.until(() => recorder.isOver);
+    assert.deepEqual(recorder.events.slice(-2), ['next |10', 'complete']);
   },
 
   'runs a channel both ways, each with its own credit': async (pair) => {
     const { left } = await pair.links();
-    const far = new RecordingSink();
-    const opened = pair.incoming('rpc', far);
-    const near = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'channel', credit: 2, data: textToBytes('first') }, near);
+    const responder = new RecordingSink();
+    const opened = pair.incoming('rpc', responder);
+    const requester = new RecordingSink();
+    const stream = pair.open(left, { interaction: 'channel', credit: 2, data: textToBytes('first') }, requester);
     assert.equal(stream.credit, 0);
     await pair.until(() => opened.stream !== undefined);
     const other = opened.stream ?? stream;
     assert.equal(opened.first, '|first');
     other.request(2);
-    await pair.until(() => near.events.includes('credit'));
+    await pair.until(() => requester.events.includes('credit'));
     assert.equal(stream.credit, 2);
     stream.next(emptyBytes, textToBytes('a'));
     stream.nextAndComplete(emptyBytes, textToBytes('b'));
-    await pair.until(() => far.events.includes('complete'));
+    await pair.until(() => responder.events.includes('complete'));
     other.next(emptyBytes, textToBytes('x'));
-    await pair.until(() => near.items === 1);
+    await pair.until(() => requester.items === 1);
     other.complete();
-    await pair.until(() => near.isOver);
-    assert.deepEqual(far.events, ['next |a', 'next |b', 'complete']);
-    assert.deepEqual(near.events, ['credit', 'next |x', 'complete']);
+    await pair.until(() => requester.isOver);
+    assert.deepEqual(responder.events, ['next |a', 'next |b', 'complete']);
+    assert.deepEqual(requester.events, ['credit', 'next |x', 'complete']);
   },
 
   'carries a failure with its code and data': async (pair) => {
@@ -140,58 +140,58 @@ const cases: Readonly<Record<string, Case>> = {
       return new RecordingSink();
     });
     for (const interaction of ['response', 'stream', 'channel'] as const) {
-      const ear = new RecordingSink();
-      pair.open(left, { interaction }, ear);
-      await pair.until(() => ear.isOver);
-      assert.deepEqual(ear.events, ['fail 0x301 no']);
+      const recorder = new RecordingSink();
+      pair.open(left, { interaction }, recorder);
+      await pair.until(() => recorder.isOver);
+      assert.deepEqual(recorder.events, ['fail 0x301 no']);
     }
   },
 
   'refuses what nobody takes as not executed': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.sendRequest(left, textToBytes('?'));
-    await pair.until(() => ear.isOver);
-    assert.equal(ear.fault?.kind === 'remote' ? ear.fault.code : 0, streamErrorCodes.rejected);
+    const recorder = pair.sendRequest(left, textToBytes('?'));
+    await pair.until(() => recorder.isOver);
+    assert.equal(recorder.fault?.kind === 'remote' ? recorder.fault.code : 0, streamErrorCodes.rejected);
   },
 
   'takes a cancel to the other side and hears nothing after it': async (pair) => {
     const { left } = await pair.links();
-    const far = new RecordingSink();
-    const opened = pair.incoming('rpc', far);
-    const near = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'stream', credit: 10 }, near);
+    const responder = new RecordingSink();
+    const opened = pair.incoming('rpc', responder);
+    const requester = new RecordingSink();
+    const stream = pair.open(left, { interaction: 'stream', credit: 10 }, requester);
     await pair.until(() => opened.stream !== undefined);
     stream.cancel();
     opened.stream?.next(emptyBytes, textToBytes('late'));
-    await pair.until(() => far.events.includes('cancel'));
+    await pair.until(() => responder.events.includes('cancel'));
     opened.stream?.next(emptyBytes, textToBytes('later'));
     await pair.rest();
-    assert.deepEqual(near.events, []);
-    assert.deepEqual(far.events, ['cancel']);
+    assert.deepEqual(requester.events, []);
+    assert.deepEqual(responder.events, ['cancel']);
   },
 
   'lets a responder end the requester of a channel and go on itself': async (pair) => {
     const { left } = await pair.links();
     const opened = pair.incoming('rpc', new RecordingSink());
-    const near = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'channel', credit: 10 }, near);
+    const requester = new RecordingSink();
+    const stream = pair.open(left, { interaction: 'channel', credit: 10 }, requester);
     await pair.until(() => opened.stream !== undefined);
     opened.stream?.cancel();
-    await pair.until(() => near.events.includes('cancel'));
+    await pair.until(() => requester.events.includes('cancel'));
     assert.equal(stream.credit, 0);
     opened.stream?.nextAndComplete(emptyBytes, textToBytes('still'));
-    await pair.until(() => near.isOver);
-    assert.deepEqual(near.events, ['cancel', 'next |still', 'complete']);
+    await pair.until(() => requester.isOver);
+    assert.deepEqual(requester.events, ['cancel', 'next |still', 'complete']);
   },
 
   'carries 15 MiB both ways': async (pair) => {
     const { left } = await pair.links();
     pair.echo('rpc');
     const long = pattern(15 * 1024 * 1024);
-    const ear = pair.sendRequest(left, long);
-    await pair.until(() => ear.isOver);
-    assert.equal(ear.events.at(-1), 'complete');
-    assert.ok(sameBytes(ear.last, long));
+    const recorder = pair.sendRequest(left, long);
+    await pair.until(() => recorder.isOver);
+    assert.equal(recorder.events.at(-1), 'complete');
+    assert.ok(sameBytes(recorder.last, long));
   },
 
   'carries more than a frame can hold': async (pair) => {
@@ -200,9 +200,9 @@ const cases: Readonly<Record<string, Case>> = {
       incoming.stream.nextAndComplete(emptyBytes, pattern(17 * 1024 * 1024));
       return new RecordingSink();
     });
-    const ear = pair.sendRequest(left, textToBytes('more than 16 MiB, please'));
-    await pair.until(() => ear.isOver);
-    assert.equal(ear.last.length, 17 * 1024 * 1024);
+    const recorder = pair.sendRequest(left, textToBytes('more than 16 MiB, please'));
+    await pair.until(() => recorder.isOver);
+    assert.equal(recorder.last.length, 17 * 1024 * 1024);
   },
 
   'lets a short call pass a long one': async (pair) => {
@@ -226,10 +226,10 @@ const cases: Readonly<Record<string, Case>> = {
     pair.serve('rpc', (incoming) =>
       pair.produce(incoming, () => (next < lengths.length ? pattern(lengths[next++] ?? 0) : undefined)),
     );
-    const ear = new RecordingSink();
-    pair.open(left, { interaction: 'stream', credit: 1000 }, ear);
-    await pair.until(() => ear.isOver);
-    assert.deepEqual(ear.lengths, lengths);
+    const recorder = new RecordingSink();
+    pair.open(left, { interaction: 'stream', credit: 1000 }, recorder);
+    await pair.until(() => recorder.isOver);
+    assert.deepEqual(recorder.lengths, lengths);
   },
 
   'shows credit 0 to a producer that is faster than the link, and tells when there is more': async (pair) => {
@@ -246,41 +246,41 @@ const cases: Readonly<Record<string, Case>> = {
       sentInOneGo = sent;
       return sink;
     });
-    const ear = new RecordingSink();
-    ear.recordsPayloads = false;
-    pair.open(left, { interaction: 'stream', credit: 0x7fff_ffff }, ear);
-    await pair.until(() => ear.isOver);
+    const recorder = new RecordingSink();
+    recorder.recordsPayloads = false;
+    pair.open(left, { interaction: 'stream', credit: 0x7fff_ffff }, recorder);
+    await pair.until(() => recorder.isOver);
     assert.ok(sentInOneGo < offered / 2, `${sentInOneGo} bytes were offered at once`);
-    assert.equal(ear.bytes, offered);
+    assert.equal(recorder.bytes, offered);
   },
 
   'fails every open stream once when the link is lost, and then tells that it is down': async (pair) => {
     const { left, right } = await pair.links();
-    const told: string[] = [];
-    const far = new RecordingSink();
-    pair.incoming('rpc', far);
-    const near = new RecordingSink();
-    near.onEnd = () => told.push('stream');
-    pair.fixture.left.listen((event) => told.push(event.kind));
-    pair.open(left, { interaction: 'stream', credit: 10 }, near);
+    const events: string[] = [];
+    const responder = new RecordingSink();
+    pair.incoming('rpc', responder);
+    const requester = new RecordingSink();
+    requester.onEnd = () => events.push('stream');
+    pair.fixture.left.listen((event) => events.push(event.kind));
+    pair.open(left, { interaction: 'stream', credit: 10 }, requester);
     await pair.until(() => pair.seenCount === 1);
     pair.fixture.breakLink();
-    await pair.until(() => near.isOver && far.isOver && !left.up && !right.up);
-    await pair.until(() => told.includes('down'));
-    assert.deepEqual(told.slice(0, 2), ['stream', 'down']);
-    assert.equal(near.events.length, 1);
-    assert.ok(near.fault?.kind === 'link' && near.fault.written);
+    await pair.until(() => requester.isOver && responder.isOver && !left.up && !right.up);
+    await pair.until(() => events.includes('down'));
+    assert.deepEqual(events.slice(0, 2), ['stream', 'down']);
+    assert.equal(requester.events.length, 1);
+    assert.ok(requester.fault?.kind === 'link' && requester.fault.written);
     assert.equal(left.open(request({ interaction: 'response' }), new RecordingSink()), 'down');
   },
 
   'proves that a request was never written': async (pair) => {
     const { left } = await pair.links();
-    const ear = pair.sendRequest(left, textToBytes('not yet flushed'));
+    const recorder = pair.sendRequest(left, textToBytes('not yet flushed'));
     const long = pair.sendRequest(left, pattern(1_000_000));
     left.close('reset');
-    assert.deepEqual(ear.events, [], 'nothing is told inside close');
-    await pair.until(() => ear.isOver && long.isOver);
-    for (const one of [ear, long]) assert.ok(one.fault?.kind === 'link' && !one.fault.written);
+    assert.deepEqual(recorder.events, [], 'nothing is told inside close');
+    await pair.until(() => recorder.isOver && long.isOver);
+    for (const one of [recorder, long]) assert.ok(one.fault?.kind === 'link' && !one.fault.written);
   },
 
   'opens no more streams than its limit, and says so': async (pair) => {
@@ -312,16 +312,16 @@ const cases: Readonly<Record<string, Case>> = {
   'does nothing with a stream that is over': async (pair) => {
     const { left } = await pair.links();
     pair.echo('rpc');
-    const ear = new RecordingSink();
-    const stream = pair.open(left, { interaction: 'response', data: textToBytes('x') }, ear);
-    await pair.until(() => ear.isOver);
+    const recorder = new RecordingSink();
+    const stream = pair.open(left, { interaction: 'response', data: textToBytes('x') }, recorder);
+    await pair.until(() => recorder.isOver);
     stream.request(5);
     stream.cancel();
     stream.complete();
     stream.fail(0x201, emptyBytes);
     stream.next(emptyBytes, emptyBytes);
     await pair.rest();
-    assert.deepEqual(ear.events, ['next |x', 'complete']);
+    assert.deepEqual(recorder.events, ['next |x', 'complete']);
   },
 
   'refuses a second acceptor of one kind, and takes one after the first is gone': async (pair) => {
@@ -337,7 +337,7 @@ const cases: Readonly<Record<string, Case>> = {
     pair.echo('swim');
     const { right, left } = pair.fixture;
     let isInside = true;
-    const answers: (Uint8Array | undefined)[] = [];
+    const responses: (Uint8Array | undefined)[] = [];
     for (const name of [right.self.name, undefined]) {
       const exchange = {
         address: pair.fixture.rightAddress,
@@ -346,26 +346,26 @@ const cases: Readonly<Record<string, Case>> = {
         data: textToBytes('hi'),
         timeoutMs: 5000,
       } as const;
-      left.exchange(exchange, (answer) => {
+      left.exchange(exchange, (response) => {
         assert.ok(!isInside);
-        answers.push(answer);
+        responses.push(response);
       });
     }
     isInside = false;
-    await pair.until(() => answers.length === 2);
+    await pair.until(() => responses.length === 2);
     assert.deepEqual(
-      answers.map((answer) => bytesToText(answer ?? emptyBytes)),
+      responses.map((response) => bytesToText(response ?? emptyBytes)),
       ['hi', 'hi'],
     );
   },
 
   'ends an exchange that nobody answers': async (pair) => {
     await pair.links();
-    const far = new RecordingSink();
-    pair.incoming('swim', far);
+    const responder = new RecordingSink();
+    pair.incoming('swim', responder);
     const { left, right } = pair.fixture;
     let calls = 0;
-    let isAnswered = true;
+    let hasResponse = true;
     const exchange = {
       address: pair.fixture.rightAddress,
       name: right.self.name,
@@ -373,13 +373,13 @@ const cases: Readonly<Record<string, Case>> = {
       data: textToBytes('hi'),
       timeoutMs: 200,
     } as const;
-    left.exchange(exchange, (answer) => {
+    left.exchange(exchange, (response) => {
       calls += 1;
-      isAnswered = answer !== undefined;
+      hasResponse = response !== undefined;
     });
     await pair.until(() => calls > 0);
     await pair.rest();
     assert.equal(calls, 1);
-    assert.ok(!isAnswered);
+    assert.ok(!hasResponse);
   },
 };

@@ -85,14 +85,14 @@ const cases: Readonly<Record<string, Case>> = {
     appendText(log, 'a');
     await log.stored();
     const reader = log.read(1);
-    assert.deepEqual(texts(await reader.next(1000)), ['1 t [] a']);
-    let isThere = false;
+    assert.deepEqual(formatRecords(await reader.next(1000)), ['1 t [] a']);
+    let hasResolved = false;
     const next = reader.next(1000).then((batches) => {
-      isThere = true;
-      return texts(batches);
+      hasResolved = true;
+      return formatRecords(batches);
     });
     await fixture.rest();
-    assert.equal(isThere, false);
+    assert.equal(hasResolved, false);
     appendText(log, 'b');
     assert.deepEqual(await next, ['2 t [] b']);
     const last = reader.next(1000);
@@ -130,9 +130,9 @@ const cases: Readonly<Record<string, Case>> = {
     reader.close();
     await to.stored();
     assert.deepEqual(await readAll(to, 1), ['1 t [] own', '2 t [] b', '3 t [] c']);
-    const copy = to.read(3);
-    const [batch] = await copy.next(10_000);
-    copy.close();
+    const copyReader = to.read(3);
+    const [batch] = await copyReader.next(10_000);
+    copyReader.close();
     assert.ok(batch?.kind === 'records');
     assert.deepEqual(batch.origin, { log: from.id, life: from.life, first: 3, next: 4 });
     assert.equal(batch.term, 7);
@@ -166,7 +166,7 @@ const cases: Readonly<Record<string, Case>> = {
     const reader = log.read(2);
     const gap: GapBatch = { kind: 'gap', first: 2, next: 8, reason: 'removed' };
     assert.deepEqual(await reader.next(1000), [gap]);
-    assert.deepEqual(texts(await reader.next(1000)), ['8 t [] 8', '9 t [] 9']);
+    assert.deepEqual(formatRecords(await reader.next(1000)), ['8 t [] 8', '9 t [] 9']);
     reader.close();
     log.trim(100);
     assert.deepEqual([log.first, log.next], [10, 10]);
@@ -184,14 +184,14 @@ const cases: Readonly<Record<string, Case>> = {
     await early.next(2000);
     const hold = log.hold(150);
     // The counts are ranges, because only whole files are cleaned, and the last file is still being written.
-    for (const [least, most] of [
+    for (const [min, max] of [
       [151, 180],
       [4, 30],
     ] as const) {
       let at: number | undefined = 1;
       while (at !== undefined) at = (await log.clean(at, (topic) => topic === 'kept'))?.next;
       const left = (await readAll(log, 1)).map((record) => Number(record.split(' ')[0]));
-      assert.ok(left.length >= least && left.length <= most, `${left.length} records are left`);
+      assert.ok(left.length >= min && left.length <= max, `${left.length} records are left`);
       assert.ok([7, 107, 207, 300].every((sequence) => left.includes(sequence)));
       hold.release();
     }
@@ -201,7 +201,7 @@ const cases: Readonly<Record<string, Case>> = {
       while (reader.position < log.end) {
         const batches = await reader.next(10_000);
         assert.ok(batches.every(({ kind }) => kind === 'records'));
-        records += texts(batches).length;
+        records += formatRecords(batches).length;
       }
       assert.ok(records >= 3);
       reader.close();
@@ -322,12 +322,12 @@ async function fill(log: Log, count: number): Promise<void> {
 async function readAll(log: Log, from: number): Promise<readonly string[]> {
   const reader = log.read(from);
   const records: string[] = [];
-  while (reader.position < log.end) records.push(...texts(await reader.next(100_000)));
+  while (reader.position < log.end) records.push(...formatRecords(await reader.next(100_000)));
   reader.close();
   return records;
 }
 
-function texts(batches: Awaited<ReturnType<LogReader['next']>>): readonly string[] {
+function formatRecords(batches: Awaited<ReturnType<LogReader['next']>>): readonly string[] {
   const cursor = new RecordCursor();
   const records: string[] = [];
   for (const batch of batches) {

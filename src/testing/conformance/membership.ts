@@ -49,7 +49,7 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
   'tells what happened after the snapshot, so that both together are the present': async (fixture) => {
     const a = await fixture.make('a');
     await fixture.settle(a.start());
-    const replay = new Replay(a);
+    const replay = new ReplayedMembers(a);
     const [b] = await startAll(fixture, ['b', 'c']);
     await fixture.until(() => isMutual([a, ...(b === undefined ? [] : [b])]));
     await fixture.kill('c');
@@ -61,29 +61,31 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
   'shows a dead member as suspect before its life has failed': async (fixture) => {
     const [a, b] = await startTwo(fixture);
     const { epoch } = b.self;
-    const told: string[] = [];
-    a.listen((event) => told.push(`${event.kind} ${event.member.epoch === epoch}`));
+    const events: string[] = [];
+    a.listen((event) => events.push(`${event.kind} ${event.member.epoch === epoch}`));
     await fixture.kill('b');
-    await fixture.until(() => told.includes('failed true'));
-    assert.deepEqual(told.slice(0, 2), ['suspect true', 'failed true']);
+    await fixture.until(() => events.includes('failed true'));
+    assert.deepEqual(events.slice(0, 2), ['suspect true', 'failed true']);
     assert.notEqual(a.findMember('b')?.epoch, epoch);
   },
 
   'treats a restart as another life': async (fixture) => {
     const [a, b] = await startTwo(fixture);
     const { epoch } = b.self;
-    const replay = new Replay(a);
+    const replay = new ReplayedMembers(a);
     await fixture.kill('b');
     const again = await fixture.make('b');
     await fixture.settle(again.start());
     await fixture.until(() => a.findMember('b')?.epoch === again.self.epoch && a.findMember('b')?.status === 'alive');
     await fixture.rest();
     assert.ok(again.self.epoch > epoch);
-    const lives = replay.events.filter((event) => event.member.name === 'b' && event.kind !== 'suspect');
-    const failedAt = lives.findIndex((event) => event.kind === 'failed' && event.member.epoch === epoch);
-    const joinedAt = lives.findIndex((event) => event.kind === 'joined' && event.member.epoch === again.self.epoch);
+    const restartEvents = replay.events.filter((event) => event.member.name === 'b' && event.kind !== 'suspect');
+    const failedAt = restartEvents.findIndex((event) => event.kind === 'failed' && event.member.epoch === epoch);
+    const joinedAt = restartEvents.findIndex(
+      (event) => event.kind === 'joined' && event.member.epoch === again.self.epoch,
+    );
     assert.ok(failedAt >= 0 && joinedAt > failedAt, `failed at ${failedAt}, joined at ${joinedAt}`);
-    assert.equal(lives.filter((event) => event.kind === 'failed').length, 1);
+    assert.equal(restartEvents.filter((event) => event.kind === 'failed').length, 1);
   },
 
   'does not list a member that left': async (fixture) => {
@@ -99,14 +101,14 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
     const a = await fixture.make('a');
     await fixture.settle(a.start());
     const { incarnation } = a.self;
-    const told: MemberEvent[] = [];
-    a.listen((event) => told.push(event));
+    const events: MemberEvent[] = [];
+    a.listen((event) => events.push(event));
     a.updateMetadata(Uint8Array.of(1, 2, 3));
-    assert.equal(told.length, 0);
+    assert.equal(events.length, 0);
     assert.deepEqual(a.self.metadata, Uint8Array.of(1, 2, 3));
     assert.ok(a.self.incarnation > incarnation);
-    await fixture.until(() => told.length > 0);
-    assert.deepEqual([told[0]?.kind, told[0]?.member.name], ['updated', 'a']);
+    await fixture.until(() => events.length > 0);
+    assert.deepEqual([events[0]?.kind, events[0]?.member.name], ['updated', 'a']);
     assert.throws(() => a.updateMetadata(new Uint8Array(memberMetadataBytesMax + 1)), { code: 'too-large' });
     assert.deepEqual(a.self.metadata, Uint8Array.of(1, 2, 3));
   },
@@ -124,17 +126,17 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
 
   'accepts sixteen digests, each name once': async (fixture) => {
     const [a, b] = await startTwo(fixture);
-    const heard: string[] = [];
+    const received: string[] = [];
     const source = (name: string, revision: number) => ({
       own: () => ({ revision, hash: 77 }),
       heard: (from: { readonly name: string }, digest: { readonly revision: number; readonly hash: number }) => {
-        heard.push(`${name} ${from.name} ${digest.revision} ${digest.hash}`);
+        received.push(`${name} ${from.name} ${digest.revision} ${digest.hash}`);
       },
     });
     const detach = a.attachDigest('t0', source('t0', 1));
     b.attachDigest('t0', source('t0', 2));
     if (fixture.travels) {
-      await fixture.until(() => heard.includes('t0 b 2 77') && heard.includes('t0 a 1 77'));
+      await fixture.until(() => received.includes('t0 b 2 77') && received.includes('t0 a 1 77'));
     }
     assert.throws(() => a.attachDigest('t0', source('t0', 3)), { code: 'invalid-options' });
     for (let index = 1; index < 16; index += 1) a.attachDigest(`t${index}`, source(`t${index}`, 1));
@@ -146,10 +148,10 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
   'takes evidence without losing a healthy member': async (fixture) => {
     const [a, b] = await startTwo(fixture);
     let inside = true;
-    const told: string[] = [];
+    const events: string[] = [];
     a.listen((event) => {
       assert.ok(!inside, 'an event inside report');
-      told.push(event.kind);
+      events.push(event.kind);
     });
     const { name, epoch, address } = b.self;
     a.report({ node: { name, epoch }, address, kind: 'reset' });
@@ -159,7 +161,7 @@ const cases: Readonly<Record<string, (fixture: MembershipFixture) => Promise<voi
     inside = false;
     await fixture.rest();
     assert.equal(a.findMember('b')?.status, 'alive');
-    assert.ok(!told.includes('failed'));
+    assert.ok(!events.includes('failed'));
   },
 
   'stops twice, and starts no more': async (fixture) => {
@@ -201,7 +203,7 @@ function aliveNames(membership: Membership): readonly string[] {
 }
 
 /** The member list as a listener sees it: one initial snapshot, updated only by events. */
-class Replay {
+class ReplayedMembers {
   readonly events: MemberEvent[] = [];
   readonly #members = new Map<string, string>();
 

@@ -64,12 +64,12 @@ type Case = (fixture: NetworkComponentFixture, owner: Owner) => Promise<void>;
 
 type Cases = Readonly<Record<string, Case>>;
 
-function selectCases(lacks: readonly TransportFeature[]): Cases {
+function selectCases(missingFeatures: readonly TransportFeature[]): Cases {
   return {
     ...commonCases,
-    ...(lacks.includes('client-ids') ? {} : withClientIds),
-    ...(lacks.includes('subscriptions') ? withoutSubscriptions : withSubscriptions),
-    ...(lacks.includes('connections') ? withoutConnections : withConnections),
+    ...(missingFeatures.includes('client-ids') ? {} : withClientIds),
+    ...(missingFeatures.includes('subscriptions') ? withoutSubscriptions : withSubscriptions),
+    ...(missingFeatures.includes('connections') ? withoutConnections : withConnections),
   };
 }
 

@@ -134,9 +134,9 @@ async function join(fixture: PlacementFixture, options: Partial<PlacementRole>):
   const owner = roles.find((role) => role.owns('k'));
   assert.ok(owner);
   const call = async (text: string, node = 0): Promise<string> => {
-    const answer = placements[node]?.call({ role: 'texts', key: 'k', body: textToBytes(text), timeoutMs: 2000 });
-    assert.ok(answer);
-    return bytesToText(await fixture.settle(answer));
+    const response = placements[node]?.call({ role: 'texts', key: 'k', body: textToBytes(text), timeoutMs: 2000 });
+    assert.ok(response);
+    return bytesToText(await fixture.settle(response));
   };
   return { fixture, roles, owner, loaded, call };
 }

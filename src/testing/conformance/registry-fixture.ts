@@ -29,7 +29,7 @@ export interface RegistryFixture {
   close(): Promise<void> | void;
 }
 
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 /** The clients of one test. */
 export class RegistryTest {
@@ -55,9 +55,9 @@ export class RegistryTest {
   }
 
   async until(condition: () => boolean | Promise<boolean>): Promise<void> {
-    const end = this.clock.now() + patienceMs;
+    const end = this.clock.now() + timeoutMs;
     while (!(await condition())) {
-      if (this.clock.now() > end) throw new Error(`not within ${patienceMs} ms: ${String(condition)}`);
+      if (this.clock.now() > end) throw new Error(`not within ${timeoutMs} ms: ${String(condition)}`);
       await sleep(this.clock, 10);
     }
   }

@@ -50,7 +50,7 @@ function inRealTime(running: Promise<void>): Promise<void> {
 const put = (path: string, value = ''): RegistryWrite => ({ type: 'put', path, value });
 const conflict = { code: 'conflict' };
 
-function eventToText(event: RegistryEvent): string {
+function formatEvent(event: RegistryEvent): string {
   if (event.type === 'snapshot') return `snapshot ${event.entries.map(({ path }) => path).join()}`;
   return event.changes
     .map(({ type, path }) => `${type} ${path}`)
@@ -131,8 +131,8 @@ const keyCases: Cases = {
     await a.put('/w/a', '');
     await test.until(() => live.length >= 4 && late.length >= 3);
     const changes = ['put /w,put /w/b/c', 'delete /w/a', 'put /w/a'];
-    assert.deepEqual(live.map(eventToText), ['snapshot /w/a', ...changes]);
-    assert.deepEqual(late.map(eventToText), changes);
+    assert.deepEqual(live.map(formatEvent), ['snapshot /w/a', ...changes]);
+    assert.deepEqual(late.map(formatEvent), changes);
   },
 };
 

@@ -58,8 +58,8 @@ const cases: Readonly<Record<string, (fixture: ResourceKindFixture) => Promise<v
   },
 };
 
-async function toDocument(text: string): Promise<ResourceDocument> {
-  const { drafts, faults } = await readSources([{ file: 'fixture', text }], () => '');
+async function toDocument(yaml: string): Promise<ResourceDocument> {
+  const { drafts, faults } = await readSources([{ file: 'fixture', text: yaml }], () => '');
   if (faults.length > 0) throw combineErrors(faults);
   return openDocument(must([...drafts.values()][0], 'a document').resource);
 }

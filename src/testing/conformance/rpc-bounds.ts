@@ -42,29 +42,29 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
       assert.deepEqual([error.code, mayHaveRun(error)], ['too-large', ran], error.message);
       assert.match(error.message, /\d+ bytes/);
     };
-    const [nothing, noLinkCarries] = [new Uint8Array(0), new Uint8Array(payloadBytesMax + 1)];
-    await refused(client.size(noLinkCarries), false);
-    await refused(client.post(noLinkCarries), false);
-    await refused(collect(client.many(noLinkCarries)), false);
+    const [nothing, oversized] = [new Uint8Array(0), new Uint8Array(payloadBytesMax + 1)];
+    await refused(client.size(oversized), false);
+    await refused(client.post(oversized), false);
+    await refused(collect(client.many(oversized)), false);
     assert.deepEqual(runs, []);
     await refused(client.large(nothing), true);
     const items = client.many(nothing)[Symbol.asyncIterator]();
     assert.deepEqual((await fixture.settle(items.next())).value, Uint8Array.of(1));
     await refused(items.next(), true);
-    await refused(collect(client.mirror([nothing, noLinkCarries])), true);
+    await refused(collect(client.mirror([nothing, oversized])), true);
     assert.equal((await fixture.settle(client.size(Uint8Array.of(7)))).length, 1, 'the link goes on');
   },
 
   'sends raw bytes as they were, when caller and handler use their buffers again at once': async (fixture) => {
     const { one, two } = fixture;
-    const [input, answer] = [new Uint8Array(20_000), new Uint8Array(20_000)];
-    two.register(lending, { echo: (bytes) => answer.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
+    const [input, response] = [new Uint8Array(20_000), new Uint8Array(20_000)];
+    two.register(lending, { echo: (bytes) => response.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
     await fixture.settle(one.whenAvailable(lending));
     const client = one.client(lending);
     let fill = 0;
     const check = async (length: number): Promise<void> => {
-      const wanted = new Uint8Array(length).fill((fill += 1));
-      assert.ok(sameBytes(await client.echo(input.fill(fill).subarray(0, length)), wanted), `${length} bytes`);
+      const expected = new Uint8Array(length).fill((fill += 1));
+      assert.ok(sameBytes(await client.echo(input.fill(fill).subarray(0, length)), expected), `${length} bytes`);
     };
     const lengths = [0, 100, 100, 2000, 2001, 16_384, 20_000, 20_000];
     for (let round = 0; round < 2; round += 1) await fixture.settle(Promise.all(lengths.map(check)));
@@ -72,8 +72,8 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
 
   'takes as many bytes of headers as it says, and no more': async (fixture) => {
     const { client, runs } = await serve(fixture);
-    const most = { a: 'é'.repeat(4095), b: '' };
-    assert.deepEqual(await fixture.settle(client.headers(undefined, { headers: most })), most);
+    const largest = { a: 'é'.repeat(4095), b: '' };
+    assert.deepEqual(await fixture.settle(client.headers(undefined, { headers: largest })), largest);
     const many = Object.fromEntries(Array.from({ length: 64 }, (_, index) => [`${index + 10}`, 'é'.repeat(63)]));
     assert.deepEqual(await fixture.settle(client.headers(undefined, { headers: many })), many);
     assert.deepEqual(runs, ['headers', 'headers']);
@@ -92,17 +92,17 @@ async function serve(fixture: RpcFixture): Promise<Served> {
   const { one, two } = fixture;
   const runs: string[] = [];
   const tooMuch = new Uint8Array(payloadBytesMax + 1);
-  const entered = <T>(name: string, answer: T): T => {
+  const recordRun = <T>(name: string, response: T): T => {
     runs.push(name);
-    return answer;
+    return response;
   };
   two.register(bounds, {
-    size: (input) => entered('size', input),
-    large: () => entered('large', tooMuch),
-    many: () => entered('many', [Uint8Array.of(1), tooMuch]),
-    mirror: (input) => entered('mirror', input),
-    post: () => entered('post', undefined),
-    headers: (_input, { headers }) => entered('headers', headers),
+    size: (input) => recordRun('size', input),
+    large: () => recordRun('large', tooMuch),
+    many: () => recordRun('many', [Uint8Array.of(1), tooMuch]),
+    mirror: (input) => recordRun('mirror', input),
+    post: () => recordRun('post', undefined),
+    headers: (_input, { headers }) => recordRun('headers', headers),
   });
   await fixture.settle(one.whenAvailable(bounds));
   return { client: one.client(bounds), runs };

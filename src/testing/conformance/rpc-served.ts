@@ -32,7 +32,7 @@ type SampleMethods = {
   readonly checked: MethodDefinition<'call', number, number>;
   readonly fail: MethodDefinition<'call', string, string>;
   readonly hang: MethodDefinition<'call', string, string>;
-  readonly where: MethodDefinition<'call', void, Where>;
+  readonly where: MethodDefinition<'call', void, CallInfo>;
   readonly observed: MethodDefinition<'call', number, number>;
   readonly count: MethodDefinition<'stream', number, number>;
   readonly endless: MethodDefinition<'stream', string, number>;
@@ -54,7 +54,7 @@ export const sample: ServiceContract<SampleMethods> = defineService('conformance
     checked: call({ input: positive, output: positive }),
     fail: call<string, string>(),
     hang: call<string, string>(),
-    where: call<void, Where>(),
+    where: call<void, CallInfo>(),
     observed: call<number, number>(),
     count: stream<number, number>(),
     endless: stream<string, number>(),
@@ -67,7 +67,7 @@ export const sample: ServiceContract<SampleMethods> = defineService('conformance
   },
 });
 
-interface Where {
+interface CallInfo {
   readonly caller: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly depth: number;
@@ -75,7 +75,7 @@ interface Where {
 }
 
 /** Serves `sample` on the second node, records what its handlers do, and provides a client on the first node. */
-export class Served {
+export class SampleServer {
   readonly notes: string[] = [];
   readonly aborted: string[] = [];
   readonly runs: string[] = [];

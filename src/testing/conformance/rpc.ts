@@ -3,17 +3,17 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 import { mayHaveRun } from '../../base/errors.js';
 import { checkRpcBounds } from './rpc-bounds.js';
 import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js';
-import { sample, Served } from './rpc-served.js';
+import { sample, SampleServer } from './rpc-served.js';
 import { describeCases, type TestRunner } from './suite.js';
 
 /** Tests that calls work over an implementation of `Links`. */
 export function checkRpc(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `calls over ${name}`, cases, async (check) => {
     const fixture = await make();
-    const served = new Served(fixture);
+    const served = new SampleServer(fixture);
     try {
       await fixture.settle(fixture.one.whenAvailable(sample));
-      await check(toPlace(fixture), served);
+      await check(bindFixture(fixture), served);
       await fixture.until(() => fixture.streamCount() === 0);
     } finally {
       served.release();
@@ -23,17 +23,17 @@ export function checkRpc(runner: TestRunner, name: string, make: () => Promise<R
   checkRpcBounds(runner, name, make);
 }
 
-type Case = (at: Place, served: Served) => Promise<void>;
+type Case = (fixture: BoundFixture, served: SampleServer) => Promise<void>;
 
 /** The fixture with bound methods, so that tests can destructure it. */
-interface Place extends Pick<RpcFixture, 'one' | 'two' | 'oneName' | 'twoName'> {
+interface BoundFixture extends Pick<RpcFixture, 'one' | 'two' | 'oneName' | 'twoName'> {
   readonly until: (condition: () => boolean) => Promise<void>;
   readonly settle: <T>(promise: Promise<T>) => Promise<T>;
   readonly rest: () => Promise<void>;
   readonly drop: () => void;
 }
 
-function toPlace(fixture: RpcFixture): Place {
+function bindFixture(fixture: RpcFixture): BoundFixture {
   const { one, two, oneName, twoName } = fixture;
   return {
     one,
@@ -110,10 +110,10 @@ const cases: Readonly<Record<string, Case>> = {
 
   'cancels on the other side when the caller gives up': async ({ settle, until, rest }, { client, aborted }) => {
     const abort = new AbortController();
-    const answer = rejected(client.hang('given up', { signal: abort.signal }));
+    const failure = rejected(client.hang('given up', { signal: abort.signal }));
     await rest();
     abort.abort(new Error('not needed'));
-    assert.equal((await settle(answer)).code, 'cancelled');
+    assert.equal((await settle(failure)).code, 'cancelled');
     await until(() => aborted.includes('given up'));
   },
 
@@ -125,15 +125,15 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'finds out about another contract when the service is discovered': async ({ settle, one, two, until }) => {
-    const told: string[] = [];
-    one.listenIncompatible(({ why }) => told.push(why));
-    const wanted = defineService('conformance.drift', { version: '1.0.0', methods: { read: call<void, string>() } });
-    const client = one.client(wanted);
+    const reasons: string[] = [];
+    one.listenIncompatible(({ why }) => reasons.push(why));
+    const expected = defineService('conformance.drift', { version: '1.0.0', methods: { read: call<void, string>() } });
+    const client = one.client(expected);
     const served = defineService('conformance.drift', { version: '2.0.0', methods: { read: call<void, string>() } });
     two.register(served, { read: () => 'x' });
-    await until(() => told.length > 0);
+    await until(() => reasons.length > 0);
     await expectCode(settle(client.read()), 'incompatible');
-    assert.deepEqual(one.instances(wanted), []);
+    assert.deepEqual(one.instances(expected), []);
   },
 
   'streams every item in order, however small the credit': async ({ settle }, { client }) => {
@@ -192,15 +192,15 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   'works on some items at once and rejects with the first error': async ({ settle, until }, served) => {
-    let [most, working] = [0, 0];
+    let [workingMax, working] = [0, 0];
     const work = async (item: number): Promise<void> => {
       working += 1;
-      most = Math.max(most, working);
+      workingMax = Math.max(workingMax, working);
       await served.client.echo(item);
       working -= 1;
     };
     await settle(served.client.count(40).drain(3, work));
-    assert.equal(most, 3);
+    assert.equal(workingMax, 3);
     const broken = served.client.endless('drained').drain(2, () => {
       throw new Error('the consumer broke');
     });

@@ -22,9 +22,9 @@ export function checkSessionOwner(runner: TestRunner, name: string, make: () => 
 
 const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<void>>> = {
   'answers each client once, and listens to it at once': async (fixture) => {
-    const asked = await connect(fixture, 'c1');
+    const client = await connect(fixture, 'c1');
     await fixture.rest();
-    assert.deepEqual([asked.answers, asked.grant?.clientId, asked.hasHandlers], [1, 'c1', true]);
+    assert.deepEqual([client.answers, client.grant?.clientId, client.hasHandlers], [1, 'c1', true]);
   },
 
   'assigns a different id to each client without one': async (fixture) => {
@@ -51,7 +51,7 @@ const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<v
 
   'leaves the connected client alone when another one has gone before its answer': async (fixture) => {
     const first = await connect(fixture, 'c1');
-    const gone = new AskedClient('c1');
+    const gone = new RecordingClient('c1');
     gone.leave();
     fixture.owner.onConnect(gone.request);
     await fixture.rest();
@@ -59,15 +59,15 @@ const cases: Readonly<Record<string, (fixture: SessionOwnerFixture) => Promise<v
   },
 };
 
-async function connect(fixture: SessionOwnerFixture, clientId: string): Promise<AskedClient> {
-  const asked = new AskedClient(clientId);
-  fixture.owner.onConnect(asked.request);
-  await fixture.until(() => asked.answers > 0);
-  return asked;
+async function connect(fixture: SessionOwnerFixture, clientId: string): Promise<RecordingClient> {
+  const client = new RecordingClient(clientId);
+  fixture.owner.onConnect(client.request);
+  await fixture.until(() => client.answers > 0);
+  return client;
 }
 
 /** A client that requests a session, and records what happens to it. */
-class AskedClient {
+class RecordingClient {
   readonly request: SessionRequest;
   readonly #cancel = new CancelSource();
   grant: SessionGrant | undefined;

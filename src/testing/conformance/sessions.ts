@@ -13,7 +13,7 @@ export function checkSessions(runner: TestRunner, name: string, make: () => Sess
 
 const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
   'finds what was opened, by product and id': (sessions) => {
-    const client = silentClient();
+    const client = stubClient();
     const session = open(sessions, device(1), client);
     assert.deepEqual(session.device, device(1));
     assert.equal(session.client, client);
@@ -27,37 +27,37 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
       const [product = '', id = ''] = text.split('/');
       return { product, id };
     });
-    for (const ref of refs) open(sessions, ref, silentClient());
+    for (const ref of refs) open(sessions, ref, stubClient());
     assert.equal(sessions.size, refs.length);
     for (const ref of refs) assert.deepEqual(sessions.find(ref)?.device, ref);
   },
 
   'gives the same session to the same client again, and says nothing': (sessions) => {
-    const client = silentClient();
+    const client = stubClient();
     const session = open(sessions, device(1), client);
-    const told = listen(sessions);
+    const events = listen(sessions);
     assert.equal(sessions.open(device(1), client), session);
-    assert.deepEqual(told, []);
+    assert.deepEqual(events, []);
   },
 
   'replaces the session of another client, and a late end does not close the newer one': (sessions) => {
-    const old = open(sessions, device(1), silentClient());
-    const told = listen(sessions);
-    const fresh = open(sessions, device(1), silentClient());
+    const old = open(sessions, device(1), stubClient());
+    const events = listen(sessions);
+    const fresh = open(sessions, device(1), stubClient());
     assert.ok(fresh.epoch > old.epoch);
-    assert.deepEqual(told, [`replaced ${fresh.epoch} for ${old.epoch}`]);
+    assert.deepEqual(events, [`replaced ${fresh.epoch} for ${old.epoch}`]);
     assert.equal(sessions.close(old), false);
     assert.equal(sessions.find(device(1)), fresh);
     assert.deepEqual(sessions.of(old.client), []);
     assert.equal(sessions.close(fresh), true);
     assert.equal(sessions.close(fresh), false);
-    assert.deepEqual(told.slice(1), [`closed ${fresh.epoch}`]);
+    assert.deepEqual(events.slice(1), [`closed ${fresh.epoch}`]);
   },
 
   'never gives an epoch twice': (sessions) => {
     const epochs = new Set<number>();
     for (let round = 0; round < 50; round += 1) {
-      const session = open(sessions, device(1), silentClient());
+      const session = open(sessions, device(1), stubClient());
       epochs.add(session.epoch);
       if (round % 2 === 0) sessions.close(session);
     }
@@ -65,28 +65,28 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
   },
 
   'knows the sessions of each client': (sessions) => {
-    const hub = silentClient();
+    const hub = stubClient();
     const mine = [1, 2, 3].map((number) => open(sessions, device(number), hub));
-    open(sessions, device(4), silentClient());
+    open(sessions, device(4), stubClient());
     assert.deepEqual(new Set(sessions.of(hub)), new Set(mine));
-    open(sessions, device(2), silentClient());
+    open(sessions, device(2), stubClient());
     assert.equal(sessions.of(hub).length, 2);
     assert.equal(sessions.all().length, 4);
   },
 
   'refuses one more than it has capacity for, and changes nothing': (sessions) => {
-    const hub = silentClient();
+    const hub = stubClient();
     for (let number = 0; number < 100; number += 1) open(sessions, device(number), hub);
-    const told = listen(sessions);
+    const events = listen(sessions);
     assert.equal(sessions.open(device(100), hub), undefined);
     assert.equal(sessions.size, 100);
-    assert.deepEqual(told, []);
+    assert.deepEqual(events, []);
     // At the limit, a client can still open a session that it already has.
     assert.notEqual(sessions.open(device(99), hub), undefined);
   },
 
   'holds 2,000 devices whose clients come, go and take over': (sessions) => {
-    const clients = Array.from({ length: 2000 }, () => silentClient());
+    const clients = Array.from({ length: 2000 }, () => stubClient());
     let opened = 0;
     sessions.listen((event) => {
       if (event.kind === 'opened') opened += 1;
@@ -102,12 +102,12 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
   },
 
   'reports events in order, until a listener is removed': (sessions) => {
-    const told: string[] = [];
-    const unlisten = sessions.listen(({ kind, session }) => told.push(`${kind} ${session.device.id}`));
-    sessions.close(open(sessions, device(1), silentClient()));
+    const events: string[] = [];
+    const unlisten = sessions.listen(({ kind, session }) => events.push(`${kind} ${session.device.id}`));
+    sessions.close(open(sessions, device(1), stubClient()));
     unlisten();
-    open(sessions, device(2), silentClient());
-    assert.deepEqual(told, ['opened d1', 'closed d1']);
+    open(sessions, device(2), stubClient());
+    assert.deepEqual(events, ['opened d1', 'closed d1']);
   },
 };
 
@@ -116,12 +116,12 @@ function open(sessions: Sessions, ref: DeviceRef, client: DeviceClient): NonNull
 }
 
 function listen(sessions: Sessions): string[] {
-  const told: string[] = [];
+  const events: string[] = [];
   sessions.listen((event) => {
     const previous = event.kind === 'replaced' ? ` for ${event.previous.epoch}` : '';
-    told.push(`${event.kind} ${event.session.epoch}${previous}`);
+    events.push(`${event.kind} ${event.session.epoch}${previous}`);
   });
-  return told;
+  return events;
 }
 
 function device(number: number): DeviceRef {
@@ -129,7 +129,7 @@ function device(number: number): DeviceRef {
 }
 
 /** A stub client, which the table may store but is not expected to call. */
-function silentClient(): DeviceClient {
+function stubClient(): DeviceClient {
   return {
     clientId: 'c',
     remote: '10.0.0.1:1',

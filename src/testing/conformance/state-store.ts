@@ -90,7 +90,7 @@ const cases: Readonly<Record<string, Case>> = {
     for (let key = 0; key < 1000; key += 2) table.delete(`key ${key}`);
     const again = (await reopen()).table('a');
     assert.equal(again.size, 500);
-    for (let key = 1; key < 1000; key += 2) assert.equal(textOf(again, `key ${key}`).slice(0, 3), '49 ');
+    for (let key = 1; key < 1000; key += 2) assert.equal(readString(again, `key ${key}`).slice(0, 3), '49 ');
   },
 
   'takes nothing after it was closed': async (store) => {
@@ -105,6 +105,6 @@ function contentOf(table: StateTable): Readonly<Record<string, string>> {
   return Object.fromEntries(Array.from(table.entries(), ([key, value]) => [key, bytesToText(value)]));
 }
 
-function textOf(table: StateTable, key: string): string {
+function readString(table: StateTable, key: string): string {
   return bytesToText(table.get(key) ?? new Uint8Array(0));
 }

@@ -41,13 +41,13 @@ export interface Waiter {
 }
 
 /** Creates a `Waiter` for simulated time. */
-export function simulatedWaiter(simulator: SimulatedTime, patienceMs = 60_000): Waiter {
+export function simulatedWaiter(simulator: SimulatedTime, timeoutMs = 60_000): Waiter {
   return {
     until: async (condition) => {
-      if (await simulator.runUntil(condition, patienceMs)) return;
-      throw new Error(`not within ${patienceMs} simulated ms: ${String(condition)}`);
+      if (await simulator.runUntil(condition, timeoutMs)) return;
+      throw new Error(`not within ${timeoutMs} simulated ms: ${String(condition)}`);
     },
-    settle: (promise) => simulator.settle(promise, patienceMs),
+    settle: (promise) => simulator.settle(promise, timeoutMs),
     rest: async () => {
       await simulator.runUntil(() => false, 100);
     },

@@ -7,10 +7,10 @@ import { pickRandom, SeededRandom } from '../../base/random.js';
 import { loadFeatures } from '../../host/feature.js';
 import { features } from '../../node/features.js';
 import { hasFakeTimers } from '../real-sandbox.js';
-import { drawSteps, type FaultKind, faultKinds, type Plan, planToText, shrinkPlan, textToPlan } from './plan.js';
+import { drawSteps, type FaultKind, faultKinds, type Plan, formatPlan, shrinkPlan, parsePlan } from './plan.js';
 import { type Failure, ProgramRun, type RunResult, type RunSettings } from './program-run.js';
 import type { ProgramTest, SimWorld } from './program-test.js';
-import { storyToText } from './story.js';
+import { formatStory } from './story.js';
 import { rsocketLogins } from '../../node/logins/rsocket-feature.js';
 
 /** Options of `exploreFaults`. */
@@ -52,7 +52,7 @@ const exploreFields = fields({
   steps: count({ defaultValue: 8, max: 1000 }),
   faults: list(choice(faultKinds)),
   settleMs: duration({ defaultValue: '1m' }),
-  replay: converted(text(), textToPlan),
+  replay: converted(text(), parsePlan),
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof readField(value, 'throwIfAborted') === 'function'),
 });
 
@@ -128,26 +128,26 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
 /** Shrinks the plan of a failed run, runs it again with its story recorded, and returns the error to report. */
 async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
   if (failure.isFinal === true) return failure.error;
-  const runAgain = (plan: Plan, isTold = false): Promise<RunResult> =>
-    new ProgramRun(plan, { ...settings, recordsStory: isTold }).run();
+  const runAgain = (plan: Plan, recordsStory = false): Promise<RunResult> =>
+    new ProgramRun(plan, { ...settings, recordsStory }).run();
   const stillFails = async (plan: Plan): Promise<boolean> => (await runAgain(plan)).failure?.what === failure.what;
-  const told = isReplay ? found : await runAgain(await shrinkPlan(found.plan, found.names, stillFails), true);
-  const { plan, story } = told;
-  if (told.failure?.what !== failure.what) {
+  const recorded = isReplay ? found : await runAgain(await shrinkPlan(found.plan, found.names, stillFails), true);
+  const { plan, story } = recorded;
+  if (recorded.failure?.what !== failure.what) {
     const reason =
       'Look for state that outlives a run, such as a variable of a module, and for other sources of time or random numbers';
     const title = `With seed ${plan.seed}, ${failure.what}: ${errorText(failure.error)}`;
     return new Error(`${title}\n\nThe same run does not fail again. ${reason}.`, { cause: failure.error });
   }
-  const size = `${countToText(plan.steps.length, 'step')} and ${countToText(plan.faults.length, 'fault')}`;
+  const size = `${formatCount(plan.steps.length, 'step')} and ${formatCount(plan.faults.length, 'fault')}`;
   const parts = [
-    `With ${size}, ${failure.what}: ${errorText(told.failure.error).trim()}`,
-    storyToText(story),
-    `To repeat this run, add the option\n  replay: '${planToText(plan)}'`,
+    `With ${size}, ${failure.what}: ${errorText(recorded.failure.error).trim()}`,
+    formatStory(story),
+    `To repeat this run, add the option\n  replay: '${formatPlan(plan)}'`,
   ];
-  return new Error(parts.join('\n\n'), { cause: told.failure.error });
+  return new Error(parts.join('\n\n'), { cause: recorded.failure.error });
 }
 
-function countToText(number: number, noun: string): string {
+function formatCount(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }

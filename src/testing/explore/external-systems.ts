@@ -3,13 +3,13 @@ import { after } from '../../base/clock.js';
 import { cloneData, notData } from '../../base/data.js';
 import type { External } from './program-test.js';
 import type { ProgramTime, ProgramTimer, SimProcess } from './program-time.js';
-import { errorToLine, type StoryLine, valueToText } from './story.js';
+import { errorToLine, type StoryLine, formatValue } from './story.js';
 
 type Callback = (...args: unknown[]) => unknown;
 type Caller = Pick<ProgramTimer, 'owner' | 'place'>;
 
 /** Callbacks from the external systems to their `ProgramRun`. */
-export interface ExternalsUser {
+export interface ExternalsHooks {
   findCaller(): Caller;
   runAs(owner: SimProcess, work: () => unknown): unknown;
   /** Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. */
@@ -28,15 +28,15 @@ interface ExternalCall extends Caller {
 /** Puts the fakes of a test, such as its database, behind a simulated network with latency and faults. */
 export class ExternalSystems {
   readonly #time: ProgramTime;
-  readonly #user: ExternalsUser;
+  readonly #hooks: ExternalsHooks;
   /** The errors with which calls have rejected. */
   readonly #errors = new Set<unknown>();
   /** The asynchronous callbacks of the program that a system is waiting for. */
   readonly #awaited = new Set<{ readonly owner: SimProcess; readonly abort: () => void }>();
 
-  constructor(time: ProgramTime, user: ExternalsUser) {
+  constructor(time: ProgramTime, hooks: ExternalsHooks) {
     this.#time = time;
-    this.#user = user;
+    this.#hooks = hooks;
   }
 
   /** Implements `SimWorld.external`. */
@@ -47,7 +47,7 @@ export class ExternalSystems {
       if (typeof value === 'object') return this.wrap(`${system}.${key}`, value);
       if (typeof value !== 'function') return value;
       return (...given: unknown[]) => {
-        const caller = this.#user.findCaller();
+        const caller = this.#hooks.findCaller();
         const args = given.map(copyIfData);
         let isOpen = true;
         const sent = args.map((arg) => (isCallback(arg) ? this.#bind(arg, caller.owner, () => isOpen) : arg));
@@ -61,7 +61,7 @@ export class ExternalSystems {
         return this.#send({
           ...caller,
           system,
-          describe: () => `${system}.${key}(${args.map(valueToText).join(', ')})`,
+          describe: () => `${system}.${key}(${args.map(formatValue).join(', ')})`,
           run,
         });
       };
@@ -93,7 +93,7 @@ export class ExternalSystems {
     const createError = (): Error => createSocketError(`the connection of ${owner.name} was reset`, 'ECONNRESET');
     return (...args) => {
       if (!owner.isAlive && isCallOpen()) throw createError();
-      const result = owner.isAlive ? this.#user.runAs(owner, () => callback(...args)) : undefined;
+      const result = owner.isAlive ? this.#hooks.runAs(owner, () => callback(...args)) : undefined;
       if (!types.isPromise(result) || !isCallOpen()) return result;
       return new Promise((resolve, reject) => {
         const awaited = { owner, abort: () => (isCallOpen() ? reject(createError()) : undefined) };
@@ -116,44 +116,44 @@ export class ExternalSystems {
       this.#time.setTimer({ owner, place, isPending: () => true, fire }, durationMs);
     return new Promise((resolve) => {
       if (!owner.isAlive) return;
-      this.#user.onActivity(owner);
+      this.#hooks.onActivity(owner);
       // This timer only exists so that the story can show where the process is waiting.
       const endWait = wait(2 * delayMs, () => undefined);
       clock.setTimer(after(clock.now(), delayMs), () => {
         const outcome = this.#perform(call);
-        const answer = (): void => {
-          this.#user.onActivity(owner);
+        const respond = (): void => {
+          this.#hooks.onActivity(owner);
           endWait();
           wait(delayMs, () => resolve(outcome));
         };
-        outcome.then(answer, (error: unknown) => {
+        outcome.then(respond, (error: unknown) => {
           this.#errors.add(error);
-          answer();
+          respond();
         });
       });
     });
   }
 
   async #perform({ owner: { name: node }, place, system, describe, run }: ExternalCall): Promise<unknown> {
-    const tell = (text: () => string, isFault = false): void =>
-      this.#user.record(() => ({ node, text: `${describe()} ${text()}`, place, isFault }));
-    if (this.#user.takesFault(node, 'refuse')) {
-      tell(() => 'fails without an effect', true);
+    const record = (text: () => string, isFault = false): void =>
+      this.#hooks.record(() => ({ node, text: `${describe()} ${text()}`, place, isFault }));
+    if (this.#hooks.takesFault(node, 'refuse')) {
+      record(() => 'fails without an effect', true);
       throw createSocketError(`${system} refuses the connection`, 'ECONNREFUSED');
     }
     let value: unknown;
     try {
       value = await run();
     } catch (error) {
-      tell(() => `throws: ${errorToLine(error)}`);
-      this.#user.onThrown(system, error);
+      record(() => `throws: ${errorToLine(error)}`);
+      this.#hooks.onThrown(system, error);
       throw error;
     }
-    if (this.#user.takesFault(node, 'lose')) {
-      tell(() => 'is done, but its answer is lost', true);
+    if (this.#hooks.takesFault(node, 'lose')) {
+      record(() => 'is done, but its answer is lost', true);
       throw createSocketError(`the connection to ${system} was reset`, 'ECONNRESET');
     }
-    tell(() => (value === undefined ? 'is done' : `returns ${valueToText(value)}`));
+    record(() => (value === undefined ? 'is done' : `returns ${formatValue(value)}`));
     return value;
   }
 }

@@ -57,7 +57,7 @@ export function drawFault(random: Random, kind: FaultKind, node: string, atMs: n
 }
 
 /** Formats a plan as a replay string, such as `seed 4, step 3 at 412, kill a at 422 for 3000`. */
-export function planToText({ seed, steps, faults }: Plan): string {
+export function formatPlan({ seed, steps, faults }: Plan): string {
   return [
     `seed ${seed}`,
     ...steps.map(({ number, atMs }) => `step ${number} at ${atMs}`),
@@ -65,8 +65,8 @@ export function planToText({ seed, steps, faults }: Plan): string {
   ].join(', ');
 }
 
-/** Parses the result of `planToText`. Throws an error that names the invalid part. */
-export function textToPlan(text: string): Plan {
+/** Parses the result of `formatPlan`. Throws an error that names the invalid part. */
+export function parsePlan(text: string): Plan {
   const [first = '', ...parts] = text.split(',').map((part) => part.trim());
   if (!/^seed \d+$/.test(first)) {
     throw new Error(`give the text that a failure has printed, such as 'seed 4, step 1 at 0'`);
@@ -93,10 +93,10 @@ export async function shrinkPlan(
 ): Promise<Plan> {
   // Work is distributed round-robin. Removing an earlier step moves a later one to another node, so also try the plan
   // with its faults rotated among the nodes.
-  const findFailing = async (plan: Plan, turns: number): Promise<Plan | undefined> => {
-    for (let turn = 0; turn < turns; turn += 1) {
+  const findFailing = async (plan: Plan, rotations: number): Promise<Plan | undefined> => {
+    for (let rotation = 0; rotation < rotations; rotation += 1) {
       const move = (node: string): string =>
-        node === allNodes ? node : (names[(names.indexOf(node) + turn) % names.length] ?? node);
+        node === allNodes ? node : (names[(names.indexOf(node) + rotation) % names.length] ?? node);
       const moved = {
         ...plan,
         faults: plan.faults.map(({ kind, node, atMs, forMs }) => ({ kind, node: move(node), atMs, forMs })),

@@ -8,7 +8,7 @@ import type { ProgramTime, SimProcess } from './program-time.js';
 import { errorToLine } from './story.js';
 
 /** Callbacks from the nodes to their `ProgramRun`. */
-export interface NodesUser {
+export interface NodesHooks {
   optionsOf(name: string): NodeOptions;
   setUp(node: ClusterNode): unknown;
   /** Checks whether a program has to expect this error during a fault. */
@@ -25,7 +25,7 @@ const restartMs = 1000;
 export class ProgramNodes {
   readonly #cluster: SimCluster;
   readonly #time: ProgramTime;
-  readonly #user: NodesUser;
+  readonly #hooks: NodesHooks;
   readonly #processes = new Map<string, SimProcess>();
   readonly #stopping = new Set<SimProcess>();
   /** The nodes that are partitioned. A name appears once for each active cut. */
@@ -36,11 +36,11 @@ export class ProgramNodes {
   #busyUntilMs = 0;
 
   /** `names` are the nodes that faults can hit. */
-  constructor(cluster: SimCluster, time: ProgramTime, names: readonly string[], user: NodesUser) {
+  constructor(cluster: SimCluster, time: ProgramTime, names: readonly string[], hooks: NodesHooks) {
     this.#cluster = cluster;
     this.#time = time;
     this.#names = names;
-    this.#user = user;
+    this.#hooks = hooks;
   }
 
   /** End time of the last fault that has begun. An armed fault begins when a call triggers it. */
@@ -64,7 +64,7 @@ export class ProgramNodes {
       onEvent: () => (this.#time.running = this.#processOf(name)),
     });
     Object.assign(machine, { connections: this.#endDialsAtKill(name, machine.connections) });
-    return this.runOn(name, () => this.#cluster.start(name, this.#user.optionsOf(name)));
+    return this.runOn(name, () => this.#cluster.start(name, this.#hooks.optionsOf(name)));
   }
 
   /**
@@ -76,12 +76,12 @@ export class ProgramNodes {
     try {
       await this.runOn(name, async () => {
         await start?.();
-        await this.#user.setUp(this.#cluster.node(name));
+        await this.#hooks.setUp(this.#cluster.node(name));
       });
     } catch (error) {
-      if (!this.#user.isExpected(error)) this.#user.fail(name, 'a setup fails', error);
+      if (!this.#hooks.isExpected(error)) this.#hooks.fail(name, 'a setup fails', error);
       if (!process.isAlive || this.#stopping.has(process)) return;
-      this.#user.record(name, `ends, because its setup has failed: ${errorToLine(error)}`);
+      this.#hooks.record(name, `ends, because its setup has failed: ${errorToLine(error)}`);
       // This restart does not extend the run, because a setup that always fails would otherwise keep it from ending.
       const busyUntilMs = this.#busyUntilMs;
       this.#end(name, restartMs);
@@ -101,11 +101,11 @@ export class ProgramNodes {
       else if (kind === 'restart') void this.#stop(process, forMs);
       else if (kind === 'cut') this.cut(name, 'is partitioned from the other nodes', forMs);
       else if (kind === 'pause') {
-        this.#user.record(name, `is paused for ${forMs / 1000} s${waiting}`, true);
+        this.#hooks.record(name, `is paused for ${forMs / 1000} s${waiting}`, true);
         this.#cluster.network.machine(name).loop.pause(forMs);
         this.#later(forMs, () => undefined);
       } else {
-        this.#user.record(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
+        this.#hooks.record(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
         this.#end(name, forMs, kind === 'power');
       }
     }
@@ -126,7 +126,7 @@ export class ProgramNodes {
 
   cut(name: string, text: string, forMs: number): void {
     const { faults } = this.#cluster.network;
-    this.#user.record(name, `${text} for ${forMs / 1000} s`, true);
+    this.#hooks.record(name, `${text} for ${forMs / 1000} s`, true);
     this.#cut.push(name);
     faults.isolate(name);
     this.#later(forMs, () => {
@@ -148,20 +148,20 @@ export class ProgramNodes {
     const { name } = process;
     if (!this.#cluster.running.includes(name) || this.#stopping.has(process)) return;
     this.#stopping.add(process);
-    this.#user.record(name, 'is told to stop', true);
+    this.#hooks.record(name, 'is told to stop', true);
     try {
       await this.runOn(name, () => this.#cluster.node(name).stop());
     } catch (error) {
-      this.#user.fail(name, 'stop() fails', error);
+      this.#hooks.fail(name, 'stop() fails', error);
     }
     if (!process.isAlive) return;
-    this.#user.record(name, 'has stopped, and its process ends');
+    this.#hooks.record(name, 'has stopped, and its process ends');
     this.#end(name, forMs);
   }
 
   #end(name: string, forMs: number, isPowerCut = false): void {
     this.#processOf(name).isAlive = false;
-    this.#user.onEnd(this.#processOf(name));
+    this.#hooks.onEnd(this.#processOf(name));
     if (isPowerCut) this.#cluster.failPower(name);
     else this.#cluster.kill(name, 'reset');
     this.#later(forMs, () => this.#startAgain(name));
@@ -169,8 +169,8 @@ export class ProgramNodes {
 
   #startAgain(name: string): void {
     this.#cluster.network.revive(name);
-    this.#user.record(name, 'starts again');
-    void this.setUp(name, () => this.#cluster.start(name, this.#user.optionsOf(name)));
+    this.#hooks.record(name, 'starts again');
+    void this.setUp(name, () => this.#cluster.start(name, this.#hooks.optionsOf(name)));
   }
 
   #later(delayMs: number, run: () => void): void {

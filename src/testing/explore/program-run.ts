@@ -14,8 +14,8 @@ import { ExternalSystems } from './external-systems.js';
 import { allNodes, drawFault, type Fault, type FaultKind, type Plan, type Step } from './plan.js';
 import { ProgramNodes } from './program-nodes.js';
 import { checkProgramTest, clientName, type ProgramTest, type SimWorld } from './program-test.js';
-import { calmMs, ProgramTime, type SimProcess } from './program-time.js';
-import { errorToLine, findPlace, type StoryLine, valueToText } from './story.js';
+import { idleDelayMs, ProgramTime, type SimProcess } from './program-time.js';
+import { errorToLine, findSourceLine, type StoryLine, formatValue } from './story.js';
 
 export interface RunSettings {
   readonly createTest: (world: SimWorld) => ProgramTest;
@@ -117,7 +117,7 @@ export class ProgramRun implements Sandboxed {
       findCaller: () => ({ owner: this.#sandbox.owner, place: this.findSourceLine() }),
       runAs: (owner, work) => this.#sandbox.runAs(owner, work),
       takesFault: (name, kind) => this.#nodes?.takeArmed(name, kind) !== undefined,
-      record: (describe) => this.#tell(describe),
+      record: (describe) => this.#record(describe),
       onActivity: (owner) => this.#onActivity(owner),
       onThrown: (system, error) => void this.#failsIfAssertion(system, error),
     });
@@ -134,7 +134,7 @@ export class ProgramRun implements Sandboxed {
       this.time.skip();
     });
     simulator.afterTurn(() => {
-      this.#play().then(
+      this.#execute().then(
         () => (this.#isEnded = true),
         (error: unknown) => this.#fail('test', 'the test cannot start', error, true),
       );
@@ -162,12 +162,12 @@ export class ProgramRun implements Sandboxed {
   }
 
   findSourceLine(): string | undefined {
-    return this.#settings.recordsStory === true ? findPlace() : undefined;
+    return this.#settings.recordsStory === true ? findSourceLine() : undefined;
   }
 
   onRealIo({ name }: SimProcess, what: string): void {
     const advice = 'A simulation cannot wait for it or repeat it: give the program a fake, by world.external';
-    const place = findPlace();
+    const place = findSourceLine();
     this.#fail(
       name,
       'real I/O',
@@ -180,7 +180,7 @@ export class ProgramRun implements Sandboxed {
     this.#fail(name, 'nothing handles an error, which would end the process', error);
   }
 
-  async #play(): Promise<void> {
+  async #execute(): Promise<void> {
     const { time } = this;
     const test = checkProgramTest(
       this.#settings.createTest({ external: (name, system) => this.#externals.wrap(name, system) }),
@@ -195,7 +195,7 @@ export class ProgramRun implements Sandboxed {
     const startMs = time.nowMs;
     this.#startMs = startMs;
     const steps = test.step === undefined ? [] : this.#plan.steps;
-    const lastMs = steps.reduce((most, { atMs }) => Math.max(most, atMs), 0);
+    const lastMs = steps.reduce((max, { atMs }) => Math.max(max, atMs), 0);
     for (const step of steps) time.at(startMs + step.atMs, () => void this.#runStep(nodes, step));
     for (const fault of this.#plan.faults) this.#planFault(fault);
     this.#drawFaults(names, steps, lastMs);
@@ -203,9 +203,9 @@ export class ProgramRun implements Sandboxed {
       Math.max(startMs + lastMs, nodes.busyUntilMs, ...this.#faults.map(({ atMs }) => startMs + atMs)) +
       this.#settings.settleMs -
       time.nowMs;
-    // The last `calmMs` are a separate sleep and are never skipped, so work that a skip has passed over can run before
+    // The last `idleDelayMs` are a separate sleep and are never skipped, so work that a skip has passed over can run before
     // the final check.
-    while (leftMs() >= 1) await time.sleep(leftMs() >= calmMs + 1 ? leftMs() - calmMs : leftMs());
+    while (leftMs() >= 1) await time.sleep(leftMs() >= idleDelayMs + 1 ? leftMs() - idleDelayMs : leftMs());
     this.#aim.left = 0;
     nodes.disarm();
     await this.#checkEnd(nodes);
@@ -218,7 +218,7 @@ export class ProgramRun implements Sandboxed {
       setUp: (node) => this.#test.nodes[node.name]?.(node),
       isExpected: (error) => this.#faults.length > 0 && this.#isExpected(error),
       onEnd: (process) => this.#externals.onEnd(process),
-      record: (node, text, isFault = false) => this.#tell(() => ({ node, text, isFault })),
+      record: (node, text, isFault = false) => this.#record(() => ({ node, text, isFault })),
       fail: (name, what, error) => this.#fail(name, what, error),
     });
     this.#nodes = nodes;
@@ -286,23 +286,23 @@ export class ProgramRun implements Sandboxed {
   }
 
   async #runStep(nodes: ProgramNodes, { number }: Step): Promise<void> {
-    const tell = (text: string, error?: unknown): void => {
-      this.#tell(() => ({
+    const record = (text: string, error?: unknown): void => {
+      this.#record(() => ({
         node: clientName,
         text: `step ${number} ${text}`,
-        place: error === undefined ? undefined : findPlace(error),
+        place: error === undefined ? undefined : findSourceLine(error),
       }));
       this.#onActivity({ name: clientName });
     };
     this.#openSteps.add(number);
-    tell('begins');
+    record('begins');
     try {
       await nodes.runOn(clientName, () => this.#test.step?.(this.#cluster.node(clientName), number));
       this.#stepsDone += 1;
-      tell('ends');
+      record('ends');
     } catch (error) {
       this.#stepErrors.push(error);
-      if (this.#isExpected(error)) tell(`gives up: ${errorToLine(error)}`, error);
+      if (this.#isExpected(error)) record(`gives up: ${errorToLine(error)}`, error);
       else this.#fail(clientName, 'a step fails', error);
     }
     this.#openSteps.delete(number);
@@ -339,9 +339,9 @@ export class ProgramRun implements Sandboxed {
   #watchCalls(node: string): ServerInterceptor {
     return (input, { service, method, caller }, next) => {
       if (isSystemService(service)) return next(input);
-      this.#tell(() => ({ node, text: `handles ${service}.${method}(${valueToText(input)})` }));
+      this.#record(() => ({ node, text: `handles ${service}.${method}(${formatValue(input)})` }));
       this.#onActivity({ name: node });
-      const answer = (): void => {
+      const onResponse = (): void => {
         const fault = caller === node ? undefined : this.#nodes?.takeArmed(node, 'lose');
         if (fault !== undefined) {
           this.#nodes?.cut(
@@ -352,8 +352,8 @@ export class ProgramRun implements Sandboxed {
         }
       };
       const result = next(input);
-      if (types.isPromise(result)) result.then(answer, answer);
-      else answer();
+      if (types.isPromise(result)) result.then(onResponse, onResponse);
+      else onResponse();
       return result;
     };
   }
@@ -384,7 +384,7 @@ export class ProgramRun implements Sandboxed {
       const isWrapped = readField(fields['error'], 'code') === 'handler-failed';
       const error = isWrapped ? readField(fields['error'], 'cause') : fields['error'];
       if (this.#failsIfAssertion(node, error)) return;
-      this.#tell(() => ({ node, text: `a handler throws: ${errorToLine(error)}`, place: findPlace(error) }));
+      this.#record(() => ({ node, text: `a handler throws: ${errorToLine(error)}`, place: findSourceLine(error) }));
     });
   }
 
@@ -392,7 +392,7 @@ export class ProgramRun implements Sandboxed {
     return error instanceof ClusterError || this.#externals.hasThrown(error);
   }
 
-  #tell(describe: () => Omit<StoryLine, 'atMs'>): void {
+  #record(describe: () => Omit<StoryLine, 'atMs'>): void {
     if (this.#settings.recordsStory === true && !this.isOver)
       this.#story.push({ atMs: this.time.nowMs, ...describe() });
   }
@@ -400,7 +400,7 @@ export class ProgramRun implements Sandboxed {
   #fail(node: string, what: string, error: unknown, isFinal = false): void {
     if (this.#failure !== undefined) return;
     if (this.#settings.recordsStory === true) {
-      this.#story.push({ atMs: this.time.nowMs, node, text: what, place: findPlace(error) });
+      this.#story.push({ atMs: this.time.nowMs, node, text: what, place: findSourceLine(error) });
     }
     this.#failure = { what, error, isFinal };
   }

@@ -27,7 +27,7 @@ export interface ProgramTimer {
  */
 const periodMsMax = 60_000;
 /** No time is skipped for this long after any activity, so that all shorter timeouts expire first. */
-export const calmMs = periodMsMax + 1000;
+export const idleDelayMs = periodMsMax + 1000;
 
 /**
  * The time of the program: the time of the simulator plus the idle time that was skipped. Skipping lets a test cover
@@ -50,7 +50,7 @@ export class ProgramTime {
   readonly #expected = new Map<number, number>();
   #skippedMs = 0;
   /** No time is skipped before this time. */
-  #awakeUntilMs = calmMs;
+  #awakeUntilMs = idleDelayMs;
 
   /** `onTimer` is called before each timer of the program. */
   constructor(simulator: Simulator, onTimer: (owner: SimProcess) => void) {
@@ -78,10 +78,10 @@ export class ProgramTime {
       ...machine,
       wallMs,
       machineMs: wallMs,
-      expect: (atMs, lookMs) => {
+      expect: (atMs, leadMs) => {
         // Round to whole seconds, so that repeated announcements of the same work share one entry.
         const dueMs = Math.floor((atMs - this.wallMs() + this.nowMs) / 1000) * 1000;
-        if (dueMs < Infinity) this.#expected.set(dueMs, Math.max(lookMs, this.#expected.get(dueMs) ?? 0));
+        if (dueMs < Infinity) this.#expected.set(dueMs, Math.max(leadMs, this.#expected.get(dueMs) ?? 0));
       },
     };
     const setTimer: Clock['setTimer'] = (at, fire) => {
@@ -127,9 +127,9 @@ export class ProgramTime {
     return [...new Set(waiting.flatMap(({ place }) => place ?? []))];
   }
 
-  /** Prevents skips for `calmMs`, so that the effects of some activity can play out. */
+  /** Prevents skips for `idleDelayMs`, so that the effects of some activity can play out. */
   stayAwake(): void {
-    this.#awakeUntilMs = this.nowMs + calmMs;
+    this.#awakeUntilMs = this.nowMs + idleDelayMs;
   }
 
   /** Skips ahead to the next timer or announced work, if the cluster is idle. */
@@ -137,9 +137,9 @@ export class ProgramTime {
     const { nowMs } = this;
     if (nowMs < this.#awakeUntilMs || [...this.#longTimers].some(({ owner }) => owner.isAlive)) return;
     let untilMs = Infinity;
-    for (const [dueMs, lookMs] of this.#expected) {
-      if (dueMs + calmMs < nowMs) this.#expected.delete(dueMs);
-      else untilMs = Math.min(untilMs, dueMs - lookMs);
+    for (const [dueMs, leadMs] of this.#expected) {
+      if (dueMs + idleDelayMs < nowMs) this.#expected.delete(dueMs);
+      else untilMs = Math.min(untilMs, dueMs - leadMs);
     }
     for (const [timer, { dueMs }] of this.#timers) {
       if (timer.owner.isAlive && timer.isPending()) untilMs = Math.min(untilMs, dueMs);

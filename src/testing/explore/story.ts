@@ -20,14 +20,14 @@ const contextLines = 5;
 const valueLengthMax = 60;
 
 /** Formats a story as a table of times, nodes and events. */
-export function storyToText(lines: readonly StoryLine[]): string {
+export function formatStory(lines: readonly StoryLine[]): string {
   const marks = [
     ...lines.flatMap(({ isFault }, index) => (isFault === true ? [index] : [])),
     lines.length - contextLines,
   ];
   const isShown = (index: number): boolean =>
     lines.length <= linesMax || marks.some((mark) => Math.abs(mark - index) <= contextLines);
-  const width = lines.reduce((most, { node }) => Math.max(most, node.length), 0);
+  const width = lines.reduce((max, { node }) => Math.max(max, node.length), 0);
   return lines
     .flatMap(({ atMs, node, text, place, isFault }, index) => {
       if (!isShown(index)) return index === 0 || isShown(index - 1) ? ['       ...'] : [];
@@ -38,7 +38,7 @@ export function storyToText(lines: readonly StoryLine[]): string {
 }
 
 /** Formats a value on one line, truncated to `valueLengthMax` characters. */
-export function valueToText(value: unknown): string {
+export function formatValue(value: unknown): string {
   const text = inspect(value, { breakLength: Infinity, compact: true, depth: 2 });
   return text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}...` : text;
 }
@@ -52,11 +52,13 @@ export function errorToLine(error: unknown): string {
  * Returns the innermost source line of the program in the stack of an error, or in the current stack. Frames of
  * scalebus, Node.js and dependencies are skipped.
  */
-export function findPlace(error: unknown = createDeepError()): string | undefined {
+export function findSourceLine(error: unknown = createDeepError()): string | undefined {
   // The frame of this function reveals the directory of the package, even if it is linked or runs from source.
-  const [own = ''] = placesOf(new Error('own'));
-  const ownFolder = /^.*[/\\](?:src|dist)[/\\]/.exec(own)?.[0] ?? own;
-  const place = placesOf(error).find((one) => !one.startsWith(ownFolder) && !/^node:|[/\\]node_modules[/\\]/.test(one));
+  const [own = ''] = sourceLinesOf(new Error('own'));
+  const packageDirectory = /^.*[/\\](?:src|dist)[/\\]/.exec(own)?.[0] ?? own;
+  const place = sourceLinesOf(error).find(
+    (one) => !one.startsWith(packageDirectory) && !/^node:|[/\\]node_modules[/\\]/.test(one),
+  );
   return place === undefined ? undefined : relative('.', place);
 }
 
@@ -68,7 +70,7 @@ function createDeepError(): Error {
   return error;
 }
 
-function placesOf(error: unknown): string[] {
+function sourceLinesOf(error: unknown): string[] {
   const stack = readField(error, 'stack');
   return toFrames(typeof stack === 'string' ? stack : '').flatMap((frame) => {
     const [, file, line] = /^ +at (?:async )?(?:.*? \()?(.+):(\d+):\d+\)?$/.exec(frame) ?? [];

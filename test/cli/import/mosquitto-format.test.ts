@@ -3,14 +3,14 @@ import { basename, dirname } from 'node:path';
 import * as fc from 'fast-check';
 import { parse } from 'yaml';
 import { documentsToYaml } from '../../../src/cli/import/import-file.js';
-import type { Imported } from '../../../src/cli/import/import-format.js';
+import type { ImportResult } from '../../../src/cli/import/import-format.js';
 import { mosquittoFormat } from '../../../src/cli/import/mosquitto-format.js';
 import { configFileFields } from '../../../src/cli/config-fields.js';
 import { read } from '../../../src/config/read.js';
 import { readField } from '../../../src/base/errors.js';
 import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
 
-function convert(text: string, others: Readonly<Record<string, string>> = {}): Promise<Imported> {
+function convert(text: string, others: Readonly<Record<string, string>> = {}): Promise<ImportResult> {
   const paths = Object.keys(others);
   return mosquittoFormat.convert(
     { path: '/m/mosquitto.conf', text },
@@ -21,11 +21,11 @@ function convert(text: string, others: Readonly<Record<string, string>> = {}): P
   );
 }
 
-const toYaml = ({ files }: Imported, name: string): string => documentsToYaml(files.get(name) ?? []);
-const leftOutOf = ({ leftOut }: Imported): string[] => leftOut.map(({ line, option }) => `${line} ${option}`);
+const toYaml = ({ files }: ImportResult, name: string): string => documentsToYaml(files.get(name) ?? []);
+const leftOutOf = ({ leftOut }: ImportResult): string[] => leftOut.map(({ line, option }) => `${line} ${option}`);
 
 /** Some options of the broker. */
-function pick(imported: Imported, ...names: readonly string[]): unknown[] {
+function pick(imported: ImportResult, ...names: readonly string[]): unknown[] {
   const broker = readField(parse(toYaml(imported, 'scalebus.yaml')), 'mqttBroker');
   return names.map((name) => readField(broker, name));
 }

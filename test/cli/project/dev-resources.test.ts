@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findTroubles, mayBeOfProject } from '../../../src/cli/project/dev-resources.js';
+import { findProblems, mayBeOfProject } from '../../../src/cli/project/dev-resources.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { Plant } from '../../state/resources/plant.js';
 
@@ -17,7 +17,7 @@ const failed: NodeReport = {
 /** Each report is the answer to one question. The start is over after the last one. */
 function find(...reports: NodeReport[]): Promise<string> {
   const ask = () => Promise.resolve(reports.splice(0, 1));
-  return findTroubles(ask, () => Promise.resolve(reports.length > 0)).then((lines) => lines.join('\n'));
+  return findProblems(ask, () => Promise.resolve(reports.length > 0)).then((lines) => lines.join('\n'));
 }
 
 describe('the resources that dev expects in a file', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
 import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import type { ConsoleApp } from '../../../src/console/console-app.js';
-import type { Answer } from '../../../src/console/http-message.js';
+import type { ConsoleResponse } from '../../../src/console/http-message.js';
 import { openConsole } from '../../../src/console/open-console.js';
 import { must } from '../../../src/base/assert.js';
 import { CancelSource } from '../../../src/base/cancel.js';
@@ -139,7 +139,7 @@ export class TenantSite {
     return texts;
   }
 
-  #send(user: string, address: string, body: object | undefined): Promise<Answer> {
+  #send(user: string, address: string, body: object | undefined): Promise<ConsoleResponse> {
     const [path, query] = address.split('?');
     const authorization = `Basic ${Buffer.from(`${user}:${key}`).toString('base64')}`;
     const request = {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findArrivalFaults } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
+import { findArrivalViolations } from '../../../src/testing/scenarios/bridges/bridge-checker.js';
 import { targetFaults } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
@@ -28,7 +28,7 @@ describe('the failover of a bridge @slow', function () {
       }
       assert.ok(steps >= 100 && steps < 180, `${steps} steps`);
       assert.equal((await lab.info()).counters.repeated, repeated);
-      assert.deepEqual(findArrivalFaults(arrivals, lab.published, true), []);
+      assert.deepEqual(findArrivalViolations(arrivals, lab.published, true), []);
       const [backup, ...more] = targets[1].logins;
       assert.deepEqual([backup?.clientId, backup?.clean, more.length], [targets[0].logins[0]?.clientId, false, 0]);
       assert.ok(targets[0].logins.every(({ clientId, will }) => clientId.endsWith('-probe') === (will === undefined)));
@@ -103,7 +103,7 @@ describe('the failover of a bridge @slow', function () {
       const firstOfOther = arrivals.findIndex(({ from }) => from !== leader);
       assert.ok(firstOfOther > 0);
       assert.equal(arrivals.findLastIndex(({ from }) => from === leader) < firstOfOther, whenSplit === 'one');
-      assert.deepEqual(findArrivalFaults(arrivals, lab.published, true), []);
+      assert.deepEqual(findArrivalViolations(arrivals, lab.published, true), []);
     });
   }
 
@@ -114,7 +114,7 @@ describe('the failover of a bridge @slow', function () {
     await lab.cluster.pass(3000);
     assert.equal(new Set(lab.arrivals.map(({ from }) => from)).size, 3);
     assert.equal(new Set(lab.targets[0].logins.map(({ clientId }) => clientId)).size, 3);
-    assert.deepEqual(findArrivalFaults(lab.arrivals, lab.published, true), []);
+    assert.deepEqual(findArrivalViolations(lab.arrivals, lab.published, true), []);
   });
 });
 

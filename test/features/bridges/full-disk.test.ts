@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import { runRuleText } from '../rules/cluster-rules.js';
 import { BridgeLab } from './bridge-lab.js';
 
@@ -21,7 +21,7 @@ describe('a bridge on a full disk', function () {
     lab.publish(1);
     await lab.cluster.pass(6000);
     assert.deepEqual(concerns(lab), ['stopped']);
-    faults.totalBytes = soundDisk().totalBytes;
+    faults.totalBytes = healthyDisk().totalBytes;
     await lab.cluster.pass(6000);
     lab.publish(1);
     await lab.cluster.until(() => lab.texts.includes('2'));
@@ -35,7 +35,7 @@ describe('a bridge on a full disk', function () {
     await lab.cluster.pass(6000);
     await lab.apply({}, 'up2');
     assert.deepEqual(concerns(lab), ['stopped']);
-    faults.totalBytes = soundDisk().totalBytes;
+    faults.totalBytes = healthyDisk().totalBytes;
     await lab.cluster.pass(10_000);
     assert.deepEqual(concerns(lab), []);
     lab.publish(1);
@@ -69,7 +69,7 @@ describe('a bridge on a full disk', function () {
     lab.node.bus.publish('/in', 1);
     await lab.cluster.pass(40_000);
     assert.equal(lab.texts.length, 0);
-    faults.totalBytes = soundDisk().totalBytes;
+    faults.totalBytes = healthyDisk().totalBytes;
     await lab.cluster.until(() => lab.texts.length === 1);
   });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { BridgeLab } from './bridge-lab.js';
 
 const names = ['a', 'b', 'c'];
@@ -9,7 +9,7 @@ describe('a bridge whose publishing node fails', function () {
 
   for (const hasCopies of [false, true]) {
     it(`does not overstate what was lost, ${hasCopies ? 'with' : 'without'} replication`, async () => {
-      const lab = await new BridgeLab(names).open({}, hasCopies ? withCopies(names) : {});
+      const lab = await new BridgeLab(names).open({}, hasCopies ? withReplication(names) : {});
       const { cluster } = lab;
       cluster.node('a').bus.subscribe('/plant/**', () => undefined);
       await cluster.pass(1000);

@@ -3,14 +3,14 @@ import { must } from '../../../src/base/assert.js';
 import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const voters = ['a', 'b', 'c'];
 let cluster: SimCluster;
 let arrivals: Arrival[];
 
 async function start(names: readonly string[], copies: 2 | 3 | undefined): Promise<void> {
-  const { copies: _three, ...plain } = withCopies(voters);
+  const { copies: _three, ...plain } = withReplication(voters);
   const options = copies === undefined ? plain : { ...plain, copies };
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.pass(3000);

@@ -4,7 +4,7 @@ import type { BrokerDevices } from '../../../src/features/broker/devices/device-
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import type { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import type { MessageOutcome } from '../../../src/features/devices/api/device.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, startBrokers } from './cluster-fixture.js';
 
 interface SlowGateway extends Pick<BrokerDevices, 'acknowledgeTimeoutMs'> {
@@ -15,7 +15,7 @@ interface SlowGateway extends Pick<BrokerDevices, 'acknowledgeTimeoutMs'> {
 
 /** Brokers whose gateways give each message the same outcome. */
 async function startSlow(names: readonly string[], gateway: SlowGateway): Promise<SimBrokers> {
-  const brokers = new SimBrokers(1, names, {}, names.length > 1 ? withCopies(names) : { data: 'data' });
+  const brokers = new SimBrokers(1, names, {}, names.length > 1 ? withReplication(names) : { data: 'data' });
   brokers.openDevices = async ({ parts }) => ({
     acknowledgeTimeoutMs: gateway.acknowledgeTimeoutMs,
     accept: (client) =>
@@ -56,7 +56,7 @@ async function countSeconds(
 
 describe('the wait for the acknowledgement of an MQTT message', () => {
   it('times out after 7 s without a majority, although the stream and the sessions could wait longer', async () => {
-    const brokers = await startBrokers({}, withCopies(nodes));
+    const brokers = await startBrokers({}, withReplication(nodes));
     await brokers.cluster.settle(brokers.cluster.node('a').streams.define('all', { topics: ['/mqtt/t'] }));
     assert.equal(await countSeconds(brokers, await connectAlone(brokers)), 7);
   });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { every } from '../../../src/base/time/every.js';
-import { findWillFaults } from '../../../src/testing/scenarios/broker/sessions-checker.js';
+import { findWillViolations } from '../../../src/testing/scenarios/broker/sessions-checker.js';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 
 function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
@@ -64,7 +64,10 @@ class NumberedDevice {
     const got = messages.filter(({ topic }) => topic === this.#topic).map(({ payload }) => payload.toString());
     const { clientId, state } = this.client;
     const isOnline = state === 'connected' && got.at(-1) === `online ${this.count}`;
-    return [...findWillFaults(got, this.#admitted), ...(isOnline ? [] : [`${clientId} is ${state}: ${got.at(-1)}`])];
+    return [
+      ...findWillViolations(got, this.#admitted),
+      ...(isOnline ? [] : [`${clientId} is ${state}: ${got.at(-1)}`]),
+    ];
   }
 }
 
@@ -238,7 +241,7 @@ describe('devices that reconnect while their slots move @slow', function moves()
   ] as const;
   for (const [at, [change, hasCopies]] of changes.entries()) {
     it(`stay connected and end up online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
-      const brokers = new SimBrokers(at + 1, nodes, { slots: 16 }, hasCopies ? withCopies(nodes) : {});
+      const brokers = new SimBrokers(at + 1, nodes, { slots: 16 }, hasCopies ? withReplication(nodes) : {});
       const { cluster } = brokers;
       const { simulator } = cluster;
       const random = simulator.random.fork('moves');

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findDeliveryFaults } from '../../../src/testing/scenarios/broker/sessions-checker.js';
+import { findDeliveryViolations } from '../../../src/testing/scenarios/broker/sessions-checker.js';
 import { sessionsScenario } from '../../../src/testing/scenarios/broker/sessions-scenario.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import {
@@ -208,7 +208,7 @@ describe('MQTT sessions in a cluster', function sessions() {
 
   it('have a checker that finds lost, duplicated, reordered and misdelivered messages', () => {
     const sent = numbers(3).map((payload) => ({ payload, qos: 2, line: '', isPromised: true }) as const);
-    assert.deepEqual(findDeliveryFaults('r', sent, ['1', '0', '0', 'x'], { isOnce: true, isOrdered: true }), [
+    assert.deepEqual(findDeliveryViolations('r', sent, ['1', '0', '0', 'x'], { isOnce: true, isOrdered: true }), [
       'r got x, which was not for it',
       'r got 0 twice',
       'r got 1 too early',

@@ -4,7 +4,7 @@ import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 
 interface Costs {
@@ -26,7 +26,7 @@ async function count(cluster: SimCluster, work: () => Promise<unknown>): Promise
 
 /** Three brokers with gateways, and a stream that takes their reports. */
 async function startPlant(deviceSlots = 8, options: NodeOptions = {}): Promise<SimBrokers> {
-  const brokers = new SimBrokers(1, nodes, { slots: 2 }, { ...withCopies(nodes), ...options });
+  const brokers = new SimBrokers(1, nodes, { slots: 2 }, { ...withReplication(nodes), ...options });
   brokers.cluster.deviceSlots = deviceSlots;
   const fleet = new SimFleet(brokers.cluster);
   brokers.openDevices = async (node) => {
@@ -105,7 +105,7 @@ describe('the writes and syncs of three brokers', function () {
   });
 
   it('include no sync for a repeated subscription, unless it has changed', async () => {
-    const brokers = await startBrokers({}, withCopies(nodes));
+    const brokers = await startBrokers({}, withReplication(nodes));
     const { cluster } = brokers;
     const reader = await connect(brokers, 'a', { clientId: 'reader', filters: ['t'] });
     await cluster.pass(5000);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { healthOf } from '../../../src/host/concerns.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 
 describe('a broker with replication that admits no client yet', () => {
   it('recommends a second broker only while there is none', async () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
-    const brokers = new SimBrokers(1, names, {}, withCopies(names));
+    const brokers = new SimBrokers(1, names, {}, withReplication(names));
     const readRemedy = (): string => {
       const concerns = healthOf(brokers.cluster.node('a')).list();
       return concerns.find(({ subject }) => subject === 'MQTT broker')?.remedy ?? '';

@@ -8,7 +8,7 @@ import { hostOf } from '../../../src/host/host-of.js';
 import type { NodeHost } from '../../../src/node/node-host.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const raw = 'boiler/b1/report';
@@ -133,7 +133,7 @@ describe('a report that only its sinks receive', () => {
   });
 
   async function start(options: NodeOptions = {}): Promise<void> {
-    const brokers = new SimBrokers(1, names, {}, { ...withCopies(names), ...options });
+    const brokers = new SimBrokers(1, names, {}, { ...withReplication(names), ...options });
     cluster = brokers.cluster;
     count = 0;
     const fleet = new SimFleet(cluster);

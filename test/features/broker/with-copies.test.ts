@@ -3,10 +3,10 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { healthOf } from '../../../src/host/concerns.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
 
-const options = withCopies(nodes);
+const options = withReplication(nodes);
 
 /** A client of each id whose session waits for the topic `t`. */
 async function leaveSessions(brokers: SimBrokers): Promise<SimMqttClient[]> {

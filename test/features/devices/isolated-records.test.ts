@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 describe('isolated nodes without a listener', () => {
   it('serve their stored devices @slow', async () => {
@@ -7,11 +7,11 @@ describe('isolated nodes without a listener', () => {
     const cluster = new SimCluster(1, names);
     const onAll = (run: (name: string) => Promise<unknown>): Promise<unknown> =>
       cluster.settle(Promise.all(names.map((name) => run(name))));
-    await onAll((name) => cluster.start(name, withCopies(names)));
+    await onAll((name) => cluster.start(name, withReplication(names)));
     await cluster.pass(5000);
     await onAll((name) => cluster.node(name).devices.put(`meter/${name}`, {}));
     cluster.failPower(...names);
-    await onAll((name) => cluster.start(name, { ...withCopies(names), isolated: true }));
+    await onAll((name) => cluster.start(name, { ...withReplication(names), isolated: true }));
     await cluster.pass(20_000);
     for (const name of names) assert.ok(await cluster.settle(cluster.node('a').devices.get(`meter/${name}`)));
   }).timeout(60_000);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import { EdgePair } from './edge-pair.js';
 
 /** An edge whose position has changed since it was stored, when its disk becomes full. */
@@ -24,7 +24,7 @@ describe('an edge with a full disk', () => {
     const pair = await fillDisk(71);
     await pair.cluster.pass(150_000);
     assert.deepEqual(await pair.values('hub', 'all'), [1, 2]);
-    pair.cluster.disk('edge').faults.totalBytes = soundDisk().totalBytes;
+    pair.cluster.disk('edge').faults.totalBytes = healthyDisk().totalBytes;
     await pair.cluster.pass(15_000);
     await pair.append('edge', 'readings', [3]);
     await pair.cluster.pass(3000);
@@ -35,7 +35,7 @@ describe('an edge with a full disk', () => {
   it('stores its position when there is space', async () => {
     const pair = await fillDisk(72);
     await pair.cluster.pass(30_000);
-    pair.cluster.disk('edge').faults.totalBytes = soundDisk().totalBytes;
+    pair.cluster.disk('edge').faults.totalBytes = healthyDisk().totalBytes;
     await pair.cluster.pass(30_000);
     for (const name of ['hub', 'edge']) pair.cluster.kill(name, 'reset');
     await pair.startEdge();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { hashAll, hashOf, inPieces, makeBytes, mebibyte } from './file-fixture.js';
 
 const three = ['a', 'b', 'c'];
@@ -12,7 +12,7 @@ let sim: SimCluster;
 
 async function start(limited: readonly string[]): Promise<void> {
   sim = new SimCluster(1, three);
-  await sim.settle(Promise.all(three.map((name) => sim.start(name, withCopies(three)))));
+  await sim.settle(Promise.all(three.map((name) => sim.start(name, withReplication(three)))));
   await sim.pass(3000);
   for (const name of limited) sim.disk(name).faults.totalBytes = diskBytes;
 }

@@ -8,11 +8,11 @@ import { partBytes, wires } from '../../../src/features/files/wires.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { callWire } from '../../../src/host/operations/ask-nodes.js';
 import type { NodeOptions } from '../../../src/index.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.js';
 
 const three = ['a', 'b', 'c'];
-const { copies: _copies, ...withoutReplication } = withCopies(three);
+const { copies: _copies, ...withoutReplication } = withReplication(three);
 const bytes = makeBytes(3 * mebibyte + 17);
 const sha256 = hashOf(bytes);
 const small = makeBytes(1000, 2);
@@ -104,7 +104,7 @@ describe('the file store', () => {
 
   for (const [kind, start] of [
     ['one node', startOne],
-    ['three nodes with copies', () => startThree(withCopies(three))],
+    ['three nodes with copies', () => startThree(withReplication(three))],
   ] as const) {
     it(`reports a full disk, and frees the space again, with ${kind} @slow`, async () => {
       await start();
@@ -175,7 +175,7 @@ describe('the file store', () => {
 
   for (const [kind, options] of [
     ['without', withoutReplication],
-    ['with', withCopies(three)],
+    ['with', withReplication(three)],
   ] as const) {
     for (const step of ['upload', 'download']) {
       it(`survives the loss of the node that stores the content during the ${step}, ${kind} replication @slow`, async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { BusyCluster, nodes } from './busy-cluster.js';
 import { must } from '../../../src/base/assert.js';
@@ -108,7 +108,7 @@ describe('a backup', () => {
   it('does not start at other addresses if it is only copied @slow', async () => {
     const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'] as const;
     const cluster = new SimCluster(1, hosts);
-    await cluster.startAll(withCopies(hosts));
+    await cluster.startAll(withReplication(hosts));
     await cluster.settle(cluster.node(hosts[0]).registry.put('/color', 'red'));
     cluster.failPower();
     const moved = { data: '/data', port: 7800, registry: { voters: hosts.map((host) => `${host}:7800`) } };

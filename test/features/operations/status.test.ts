@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
@@ -11,7 +11,7 @@ async function readConcerns(cluster: SimCluster, through: string): Promise<strin
   return all.map(({ kind, subject, message }) => `${subject} ${kind}: ${message}`).join('\n');
 }
 
-async function start(options = withCopies(names)): Promise<SimCluster> {
+async function start(options = withReplication(names)): Promise<SimCluster> {
   const cluster = new SimCluster(1, [...names, 'd']);
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.pass(5000);
@@ -39,12 +39,12 @@ describe('the status of a cluster', function status() {
       ]);
       assert.match(concerns, /^copies at-risk: .*stream orders \(2 of 3\)/m);
       assert.match(concerns, /^option copies at-risk: It asks for 3/m);
-      await cluster.settle(cluster.start(name, withCopies(names)));
+      await cluster.settle(cluster.start(name, withReplication(names)));
     }
   });
 
   it('reports what has stopped without a majority, and without any voter @slow', async () => {
-    const { copies: _copies, ...plain } = withCopies(names);
+    const { copies: _copies, ...plain } = withReplication(names);
     const cluster = await start(plain);
     await cluster.settle(cluster.start('d'));
     await cluster.settle(cluster.node('b').streams.define('orders', {}));
@@ -72,7 +72,7 @@ describe('the status of a cluster', function status() {
       invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'removeVoter', 'c:7700'),
     );
     assert.doesNotMatch(await readConcerns(cluster, 'a'), /^voter|orders/m);
-    await cluster.settle(cluster.start('c', withCopies(names)));
+    await cluster.settle(cluster.start('c', withReplication(names)));
     await cluster.pass(30_000);
     assert.match(await readConcerns(cluster, 'a'), /^(?:option registry at-risk.*\n?)+$/);
   });

@@ -3,7 +3,7 @@ import type { DeviceProtocol } from '../../../src/features/devices/api/device.js
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import type { Rollouts, RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
-import { type UpdateHabit, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
+import { type UpdateBehaviour, UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
@@ -39,7 +39,7 @@ export class RolloutSite {
   }
 
   /** A device that is not connected yet. */
-  device(id: string, habit?: UpdateHabit, version?: string): UpdatingDevice {
+  device(id: string, habit?: UpdateBehaviour, version?: string): UpdatingDevice {
     return new UpdatingDevice(
       { fleet: this.fleet, checker: this.#checker, pickNode: () => 'a' },
       `lamp/${id}`,

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { createLocalHost } from '../../../src/features/rules/cluster/local-host.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import type { RuleRunnerOptions } from '../../../src/features/rules/runner-options.js';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import type { SinkClaim, Sinks } from '../../../src/state/sinks/api.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -36,7 +36,7 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
     withReports: () => undefined,
   };
   const deps = { ...parts, bus: createLocalBus({ clock }), host: createLocalHost(parts), sinks };
-  const runner = new RuleRunner(deps, textToRules(text, clock), options);
+  const runner = new RuleRunner(deps, yamlToRules(text, clock), options);
   await runner.start();
   let count = 0;
   const give: Give = async (value, headers = {}) => {

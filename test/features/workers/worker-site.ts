@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ConsoleApp } from '../../../src/console/console-app.js';
-import type { Answer } from '../../../src/console/http-message.js';
+import type { ConsoleResponse } from '../../../src/console/http-message.js';
 import { openConsole } from '../../../src/console/open-console.js';
 import { CancelSource } from '../../../src/base/cancel.js';
 import { textToBytes } from '../../../src/base/text.js';
@@ -78,7 +78,7 @@ export class WorkerSite extends Plant {
     return 'status' in answer ? answer.status : 200;
   }
 
-  #post(at: string, operation: string, body: object, gone = new CancelSource()): Promise<Answer> {
+  #post(at: string, operation: string, body: object, gone = new CancelSource()): Promise<ConsoleResponse> {
     const authorization = `Basic ${btoa(`${this.user}:${key}`)}`;
     const answer = this.#apps.get(at)?.respond({
       method: 'POST',

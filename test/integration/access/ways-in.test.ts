@@ -18,7 +18,7 @@ import { rsocketWay } from './rsocket-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/node/logins/caller.js';
-import { sessionAnswers } from '../../../src/console/access/session-answers.js';
+import { sessionHandlers } from '../../../src/console/access/session-answers.js';
 import { readField } from '../../../src/base/errors.js';
 
 const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Record<string, T> =>
@@ -143,7 +143,7 @@ describe('the entry points', function suite() {
       const declared = routes.map(({ operation: { http, right } }) => `${http}: ${right?.join(' ') ?? 'by input'}`);
       const listed = Object.entries(addressesByRight).flatMap(([right, all]) => all.map((http) => `${http}: ${right}`));
       assert.deepEqual(declared.toSorted(), listed.toSorted());
-      assert.deepEqual([...sessionAnswers.keys()], openAddresses);
+      assert.deepEqual([...sessionHandlers.keys()], openAddresses);
     });
 
     it('are in the table even if they have no HTTP route', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { LogRun } from '../../../src/testing/scenarios/storage/log-run.js';
 import type { Log } from '../../../src/io/storage/log.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { SimFolder } from './sim-folder.js';
 
@@ -47,10 +47,10 @@ describe('a log that is opened on a full disk after a failed sync', () => {
       disk.kill();
       const path = disk.names.filePaths.find((one) => /^logs\/a\/.*segment$/.test(one)) ?? '';
       const { size } = disk.names.file(path);
-      Object.assign(disk.faults, soundDisk(), { totalBytes: size + 50_000 });
+      Object.assign(disk.faults, healthyDisk(), { totalBytes: size + 50_000 });
       const second = await open();
       assert.equal(second.next, 3);
-      Object.assign(disk.faults, soundDisk());
+      Object.assign(disk.faults, healthyDisk());
       await sleep(simulator, 6000);
       await store(second, 100);
       assert.equal(disk.names.file(path).size, size);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/index.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { BusyMachine } from './busy-machine.js';
 import { findLeader, names, watchLosses } from './survivors.js';
 
@@ -16,7 +16,7 @@ describe('three nodes with ten times the calls that they can handle', function (
     const cluster = new SimCluster(1, [...names, 'caller']);
     const starts = names.map(async (name) => {
       const machine = new BusyMachine(cluster, name);
-      const node = await cluster.start(name, withCopies(names));
+      const node = await cluster.start(name, withReplication(names));
       node.rpc.register(work, {
         run: (input) => {
           machine.spend(callMs);

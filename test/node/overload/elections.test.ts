@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { BusyMachine } from './busy-machine.js';
 import { findLeader, names, watchLosses } from './survivors.js';
 
@@ -10,7 +10,7 @@ describe('three nodes whose event loops need 100 ms for a turn', function () {
     it(`keep their sessions and slots while the leader of the registry is paused (seed ${seed}) @slow`, async () => {
       const cluster = new SimCluster(seed, names);
       const machines = names.map((name) => new BusyMachine(cluster, name));
-      await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+      await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
       const findLosses = await watchLosses(cluster);
       const leader = await findLeader(cluster);
       for (const [index, machine] of machines.entries()) machine.slowDown(93 + 7 * index);
@@ -29,7 +29,7 @@ describe('three nodes whose election outlasts their sessions', function () {
     it(`keep their slots, with turns of ${turnMs} ms @slow`, async () => {
       const cluster = new SimCluster(turnMs, names);
       const machines = names.map((name) => new BusyMachine(cluster, name));
-      await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+      await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
       const findLosses = await watchLosses(cluster);
       const leader = await findLeader(cluster);
       for (const [index, machine] of machines.entries()) machine.slowDown(turnMs + 7 * index);

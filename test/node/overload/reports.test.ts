@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { createTimedProtocol, SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { BusyMachine } from './busy-machine.js';
 import { findLeader, names, watchLosses } from './survivors.js';
 
@@ -13,7 +13,7 @@ const devicesPerNode = 25;
 
 /** Brokers with a stream of all reports. The devices of the registry's leader go away with it. */
 async function startPlant(deviceSlots: number) {
-  const brokers = new SimBrokers(1, names, {}, withCopies(names));
+  const brokers = new SimBrokers(1, names, {}, withReplication(names));
   const { cluster } = brokers;
   const machines = new Map(names.map((name) => [name, new BusyMachine(cluster, name)]));
   cluster.deviceSlots = deviceSlots;

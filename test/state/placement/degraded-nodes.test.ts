@@ -3,7 +3,7 @@ import { invokeOnNode } from '../../../src/features/operations/operations-contra
 import { healthOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const three = ['a', 'b', 'c'];
@@ -16,7 +16,7 @@ describe('a cluster with slow disks @slow', () => {
   async function begin(names: readonly string[]): Promise<void> {
     nodes = new PlacedNodes(1, names, { strict: true, slots: 4 });
     const { cluster } = nodes;
-    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
     for (const name of three) {
       nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
       nodes.join(name);
@@ -95,7 +95,7 @@ describe('a cluster with slow disks @slow', () => {
       nodes.kill(name);
       nodes.cluster.disk(name).erase();
     }
-    await nodes.start('a', withCopies([...three, 'd', 'e']));
+    await nodes.start('a', withReplication([...three, 'd', 'e']));
     assert.equal(await nodes.call('c', 'last', '', patient), 'kept');
   });
 });
@@ -105,7 +105,7 @@ describe('strict keys with a flapping node', () => {
     it(`respond soon after ${away} is cut off, although TCP would retransmit only during the next outage`, async () => {
       const nodes = new PlacedNodes(1, three, { strict: true, slots: 8 });
       const { cluster } = nodes;
-      await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withCopies(three)))));
+      await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withReplication(three)))));
       for (const name of three) {
         nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
         nodes.join(name);

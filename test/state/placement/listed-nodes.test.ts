@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
-const options = { ...withCopies(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
+const options = { ...withReplication(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
 const patient = { repeat: true, timeoutMs: 30_000 };
 
 describe('stored data in a cluster with a static node list', () => {

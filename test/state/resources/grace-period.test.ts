@@ -6,7 +6,7 @@ import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { CommitOptions, ResourceCommit } from '../../../src/state/resources/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { systems } from '../../../src/features/history/databases/run-database-store.js';
 import type { HistoryDatabase } from '../../../src/features/history/databases/history-database.js';
 import { streams as streamsFeature } from '../../../src/state/streams/feature.js';
@@ -24,7 +24,8 @@ class Site extends SimCluster {
 
   static async open(names: readonly string[], options?: NodeOptions): Promise<Site> {
     const site = new Site(1, names);
-    site.#options = options ?? (names.length > 1 ? withCopies(names) : { data: '/data', registry: true, copies: 1 });
+    site.#options =
+      options ?? (names.length > 1 ? withReplication(names) : { data: '/data', registry: true, copies: 1 });
     await site.#startAll(names);
     return site;
   }
@@ -405,7 +406,7 @@ describe('the removal of a declared stream without replication @slow', () => {
   for (const more of ['', ', partitions: 2']) {
     it(`completes only when another node has recreated the stream${more}`, async () => {
       const names = ['a', 'b', 'c'];
-      const { copies: _, ...options } = withCopies(names);
+      const { copies: _, ...options } = withReplication(names);
       const site = await Site.open(names, options);
       await site.apply(streamOf('age: 1d', `, nodes: [b]${more}`));
       site.network.faults.setEdge('b', 'c', { delayMinMs: 100, delayMaxMs: 100 });

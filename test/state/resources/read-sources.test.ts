@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -57,7 +57,7 @@ describe('the comments around a document', () => {
 
   it('are included in the source of a rule, which the console edits', () => {
     const text = '# top\nname: r\nfrom: /a\nto: /b\n\n# end\n';
-    assert.equal(textToRules(text, new Simulator({ seed: 1 }))[0]?.text, text);
+    assert.equal(yamlToRules(text, new Simulator({ seed: 1 }))[0]?.text, text);
   });
 
   it('appear in the diff, and do not shift error positions', async () => {

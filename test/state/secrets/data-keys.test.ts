@@ -7,7 +7,7 @@ import { healthOf } from '../../../src/host/concerns.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { departedGraceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
 const clusterKey = 'the cluster key, which has 32 characters';
@@ -171,7 +171,7 @@ describe('the data key @slow', () => {
     };
     for (const name of names) {
       await vault.simulator.runUntil(note, 15_000);
-      await vault.settle(vault.start(name, { ...withCopies(names), key: clusterKey, dataKey: first }));
+      await vault.settle(vault.start(name, { ...withReplication(names), key: clusterKey, dataKey: first }));
     }
     await vault.until(() => note() || vault.node('a').registry.state === 'connected');
     await vault.applyAccount('PLANTED-1');

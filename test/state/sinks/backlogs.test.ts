@@ -5,13 +5,13 @@ import { sleep } from '../../../src/base/time/waiting.js';
 import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { mergeLags } from '../../../src/host/lag.js';
 import { lagsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import type { KeepOutcome, SinkEvent } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const passOn = '{ name: r, from: /in/**, to: /out }';
@@ -281,7 +281,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.equal((await keep('b', 0)).kind, 'kept');
     const node = cluster.node('c');
     const startPaused = async (): Promise<StartedRunner> => {
-      const started = await startRunner(node, textToRules(passOn, node.parts.clock));
+      const started = await startRunner(node, yamlToRules(passOn, node.parts.clock));
       started.runner.pause('r', true);
       return started;
     };
@@ -358,14 +358,14 @@ describe('the backlog of a stuck rule or bridge', function () {
   }
 
   async function start(...some: readonly string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withReplication(names)))));
     await cluster.pass(3000);
   }
 
   async function startRule(name: string, text: string, options = {}): Promise<StartedRunner> {
     const node = cluster.node(name);
     const ruleCluster = { ...(await cluster.settle(nodeRunners(node).host.cluster())), slots: 4 };
-    const rules = textToRules(text, node.parts.clock);
+    const rules = yamlToRules(text, node.parts.clock);
     return cluster.settle(startRunner(node, rules, options, { cluster: async () => ruleCluster }));
   }
 

@@ -5,13 +5,13 @@ import { sleep } from '../../../src/base/time/waiting.js';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
 import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
 import { startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { hasStoredRole } from '../../../src/state/placement/api/stored-roles.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import type { KeepOutcome, Sinks } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const ruleOn = (nodes: string): string => `kind: rule\nname: pass\nnodes: [${nodes}]\nfrom: /in/**\nto: /out\n`;
@@ -90,7 +90,7 @@ describe('the handling of sinks that change or fail', function () {
 
   it('skips a member of a rule that runs without replication @slow', async () => {
     await cluster.settle(cluster.stop('a'));
-    const { copies: _copies, ...plain } = withCopies(names);
+    const { copies: _copies, ...plain } = withReplication(names);
     await cluster.settle(cluster.start('a', plain));
     await cluster.pass(3000);
     const outputs: unknown[] = [];
@@ -107,7 +107,7 @@ describe('the handling of sinks that change or fail', function () {
 
   for (const text of [ruleOn('a'), bridgeOn('a')]) {
     it(`waits for the ${text.split(/\s/)[1]} of a node that restarts to turn replication on @slow`, async () => {
-      const { copies: _copies, ...plain } = withCopies(names);
+      const { copies: _copies, ...plain } = withReplication(names);
       await cluster.settle(cluster.stop('a'));
       await cluster.settle(cluster.start('a', plain));
       const outputs: unknown[] = [];
@@ -196,7 +196,7 @@ describe('the handling of sinks that change or fail', function () {
   }
 
   it('waits for the stream of a node without replication, until that node removes it @slow', async () => {
-    const { copies: _copies, ...plain } = withCopies(names);
+    const { copies: _copies, ...plain } = withReplication(names);
     const startPlain = async (): Promise<void> => {
       await cluster.settle(cluster.start('a', plain));
       await cluster.pass(3000);
@@ -282,7 +282,7 @@ describe('the handling of sinks that change or fail', function () {
   });
 
   async function start(...some: readonly string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withReplication(names)))));
     await cluster.pass(3000);
   }
 
@@ -294,7 +294,7 @@ describe('the handling of sinks that change or fail', function () {
 
   async function startRule(name: string, text: string): Promise<void> {
     const node = cluster.node(name);
-    await cluster.settle(startRunner(node, textToRules(text, node.parts.clock)));
+    await cluster.settle(startRunner(node, yamlToRules(text, node.parts.clock)));
   }
 
   function sinksOf(name: string): Sinks {

@@ -5,7 +5,7 @@ import { sleep } from '../../../src/base/time/waiting.js';
 import type { KeepOutcome } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { beatMs } from '../../../src/state/sinks/beat.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const plant = `
@@ -26,7 +26,7 @@ topics: [/output/*]
 
 async function startPlant(): Promise<SimCluster> {
   const cluster = new SimCluster(1, names);
-  await cluster.startAll(withCopies(names));
+  await cluster.startAll(withReplication(names));
   const { resources } = cluster.node('a');
   const { revision } = await cluster.settle(resources.apply([{ file: 'plant.yaml', text: plant }]));
   await cluster.settle(resources.wait(revision));

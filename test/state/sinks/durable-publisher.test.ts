@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import type { KeepOptions } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const passOn = '{ name: pass, from: /in/**, to: /out }';
@@ -178,14 +178,14 @@ describe('state/sinks', () => {
   });
 
   async function start(...some: readonly string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withReplication(names)))));
     await cluster.pass(3000);
   }
 
   async function startRule(name: string, text: string): Promise<StartedRunner> {
     const node = cluster.node(name);
     const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
-    return startRunner(node, textToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster });
+    return startRunner(node, yamlToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster });
   }
 
   /** As the rule of a tenant, or of an earlier release. */

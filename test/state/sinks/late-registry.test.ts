@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 describe('the sinks of a node that starts before it knows of a registry', () => {
   it('keep watching the list of lost nodes', async () => {
@@ -10,7 +10,7 @@ describe('the sinks of a node that starts before it knows of a registry', () => 
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     await cluster.settle(cluster.start('d', { copies: 3, data: '/data', logger }));
     await cluster.pass(10_000);
-    await cluster.settle(Promise.all(voters.map((name) => cluster.start(name, withCopies(voters)))));
+    await cluster.settle(Promise.all(voters.map((name) => cluster.start(name, withReplication(voters)))));
     await cluster.pass(10_000);
     await cluster.settle(cluster.node('d').registry.get('/any'));
     assert.deepEqual(

@@ -3,7 +3,7 @@ import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-option.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { readinessOf } from '../../../src/host/readiness.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { createGateway } from '../../../src/features/devices/api/gateway.js';
@@ -98,7 +98,7 @@ describe('a growing cluster', () => {
   it('moves its only voter to the address in the new voter list @slow', async () => {
     await restart('a', { ...alone, port: 7800 });
     await cluster.settle(cluster.node('a').registry.put('/color', 'red'));
-    for (const name of names) await restart(name, withCopies(names));
+    for (const name of names) await restart(name, withReplication(names));
     for (const name of ['b', 'c']) {
       await cluster.settle(invokeOnNode(cluster.node('a').rpc, { node: 'a', timeoutMs: 30_000 }, 'addVoter', name));
     }

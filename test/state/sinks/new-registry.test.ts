@@ -3,7 +3,7 @@ import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
 import { healthOf } from '../../../src/host/concerns.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const alarm = "kind: rule\nname: hot\nfrom: '/in/{id}'\neach: id\nalarm: { raise: value > 5 }\n";
@@ -28,7 +28,7 @@ describe('sinks that a new registry does not know', function () {
     },
     'the nodes start before the registry, with the resources on their disks': async () => {
       wipe(...names);
-      const started = names.map((name) => cluster.start(name, withCopies(['v'])));
+      const started = names.map((name) => cluster.start(name, withReplication(['v'])));
       await cluster.pass(15_000);
       await start('v');
       await cluster.settle(Promise.all(started));
@@ -92,7 +92,7 @@ describe('sinks that a new registry does not know', function () {
     'before it reaches the registry': async () => {
       await start('v', 'a', 'b');
       cluster.network.faults.isolate('c');
-      const started = cluster.start('c', withCopies(['v']));
+      const started = cluster.start('c', withReplication(['v']));
       await cluster.pass(15_000);
       cluster.network.faults.heal();
       await cluster.settle(started);
@@ -129,7 +129,7 @@ describe('sinks that a new registry does not know', function () {
   }
 
   async function start(...some: readonly string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(['v'])))));
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withReplication(['v'])))));
     await cluster.pass(3000);
   }
 

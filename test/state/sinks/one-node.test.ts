@@ -6,7 +6,7 @@ import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const alone: NodeOptions = { copies: 1, registry: true, seeds: [] };
@@ -150,7 +150,7 @@ describe('one node with copies: 1', function () {
       const client = await report(name, 5);
       client.drop();
       await cluster.settle(cluster.stop(name));
-      await brokers.start([name], '', withCopies(names));
+      await brokers.start([name], '', withReplication(names));
       await cluster.pass(10_000);
     }
     await report('a', 5);

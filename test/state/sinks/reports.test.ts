@@ -5,14 +5,14 @@ import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-cl
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-function startGateways(options: NodeOptions = withCopies(names)): Promise<SimBrokers> {
+function startGateways(options: NodeOptions = withReplication(names)): Promise<SimBrokers> {
   const brokers = new SimBrokers(1, names, { slots: 2 }, options);
   const fleet = new SimFleet(brokers.cluster);
   brokers.openDevices = async (node) => {
@@ -30,7 +30,7 @@ describe('acknowledged reports', function () {
   this.timeout(180_000);
 
   it('keep their order at QoS 2 while a stream rejects them for a long time @slow', async () => {
-    const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
+    const brokers = new SimBrokers(1, names, { slots: 2 }, withReplication(names));
     const { cluster } = await brokers.startAll();
     const { streams, bus } = cluster.node('a');
     const topics = ['/mqtt/in/**'];
@@ -170,13 +170,13 @@ describe('acknowledged reports', function () {
   });
 
   it('are stored once at QoS 2 only on connections that were opened after all brokers had replication @slow', async () => {
-    const { copies: _copies, ...plain } = withCopies(names);
+    const { copies: _copies, ...plain } = withReplication(names);
     const brokers = await startGateways(plain);
     const { cluster } = brokers;
     const client = new SimMqttClient(cluster, { clientId: 'one' });
     for (const name of names) {
       await cluster.settle(cluster.stop(name));
-      await brokers.start([name], '', withCopies(names));
+      await brokers.start([name], '', withReplication(names));
       if (name === 'a') client.connect('a');
       await cluster.pass(10_000);
     }
@@ -208,13 +208,13 @@ describe('acknowledged reports', function () {
       const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
       const started = await startRunner(
         node,
-        textToRules(rule, node.parts.clock),
+        yamlToRules(rule, node.parts.clock),
         {},
         { cluster: async () => ruleCluster },
       );
       node.parts.onStop('rule', () => started.stop());
     };
-    const { copies: _copies, ...plain } = withCopies(names);
+    const { copies: _copies, ...plain } = withReplication(names);
     await cluster.settle(Promise.all(names.map((name) => start(name, plain))));
     await cluster.pass(4000);
     const ids = ['0', '1', '2', '3', '4', '5'];
@@ -226,7 +226,7 @@ describe('acknowledged reports', function () {
     const keys = [...ids];
     for (const name of names) {
       await cluster.settle(cluster.stop(name));
-      await cluster.settle(start(name, withCopies(names)));
+      await cluster.settle(start(name, withReplication(names)));
       await cluster.pass(5000);
       const node = cluster.node(name);
       assert.equal(

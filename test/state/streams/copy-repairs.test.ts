@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import type { SimFile } from '../../../src/testing/sim-file.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
@@ -375,7 +375,7 @@ describe('the replicas of a replicated stream', () => {
     const { faults } = cluster.disk('a');
     await harmNewLeader({ copies: 2, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
     await cluster.pass(3000);
-    Object.assign(faults, soundDisk());
+    Object.assign(faults, healthyDisk());
     await cluster.pass(8000);
     const { home: leader, copy } = await info('b');
     assert.deepEqual([leader, copy, files('c')], ['a', 'b', []]);
@@ -401,7 +401,7 @@ describe('the replicas of a replicated stream', () => {
     cluster.disk('a').faults.totalBytes = 1;
     await assert.rejects(append('b', 'refused'), { code: 'disk-full' });
     await cluster.pass(20_000);
-    Object.assign(cluster.disk('a').faults, soundDisk());
+    Object.assign(cluster.disk('a').faults, healthyDisk());
     await cluster.pass(10_000);
     assert.deepEqual(await append('b', 'later'), { sequence: 6, repeated: false, copies: 2 });
     assert.equal((await info('a')).home, 'b');

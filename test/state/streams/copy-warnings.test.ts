@@ -3,7 +3,7 @@ import type { ServerInterceptor } from '../../../src/cluster/rpc/service-types.j
 import { ClusterError } from '../../../src/base/errors.js';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { runSimHistory } from '../../../src/testing/scenarios/history/sim-history.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
@@ -11,7 +11,7 @@ async function start(seed: number) {
   const warnings: (LogFields & { readonly text: string })[] = [];
   const note = (text: string, fields?: LogFields): void => void warnings.push({ ...fields, text });
   const cluster = new SimCluster(seed, names);
-  const options = { ...withCopies(names), logger: { ...silentLogger, warn: note, error: note } };
+  const options = { ...withReplication(names), logger: { ...silentLogger, warn: note, error: note } };
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.settle(cluster.node('a').registry.get('/any'));
   const lacks = (): unknown[] =>
@@ -37,7 +37,7 @@ describe('the warning that a stream is missing a replica', () => {
       refusals += 1;
       throw new ClusterError('not-found', `no instance of ${service}`);
     };
-    await cluster.settle(cluster.start('c', { ...withCopies(names), rpc: { serverInterceptors: [late] } }));
+    await cluster.settle(cluster.start('c', { ...withReplication(names), rpc: { serverInterceptors: [late] } }));
     await cluster.until(() => refusals > 0);
     await cluster.settle(cluster.stop('b'));
     await cluster.pass(12_000);

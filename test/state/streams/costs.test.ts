@@ -3,13 +3,13 @@ import { must } from '../../../src/base/assert.js';
 import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
 import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const count = 500;
 
 async function start(names: readonly string[]) {
   const cluster = new SimCluster(1, names);
-  await cluster.startAll(names.length === 1 ? { data: '/data' } : withCopies(names));
+  await cluster.startAll(names.length === 1 ? { data: '/data' } : withReplication(names));
   const stream = await cluster.settle(cluster.node('a').streams.define('reports', { topics: ['/report/*'] }));
   await cluster.settle(stream.append(0, { topic: '/first' }));
   await cluster.pass(names.length === 1 ? 0 : 8000);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import type { NodeOptions, StreamSettings } from '../../../src/index.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const data = { data: 'data' };
@@ -11,7 +11,7 @@ const setups: Record<string, readonly [NodeOptions, StreamSettings]> = {
   'without copies': [data, {}],
   'with copies': [data, { copies: 3 }],
   'with copies and a registry': [{ ...data, registry: { voters } }, { copies: 3 }],
-  'under the option copies': [withCopies(names), {}],
+  'under the option copies': [withReplication(names), {}],
 };
 
 describe('a stream that three nodes define concurrently', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const data = { data: 'data' };
 const accounts = { edge1: 'the key of the first edge' };
@@ -46,7 +46,7 @@ describe('a stream on a disk with faults', () => {
 
   it('deletes nothing for a full disk with replication, also if the stream itself has `copies: 1` @slow', async () => {
     const cluster = new SimCluster(54, ['a']);
-    const { streams } = await cluster.settle(cluster.start('a', withCopies(['a'])));
+    const { streams } = await cluster.settle(cluster.start('a', withReplication(['a'])));
     const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '2MB' } }));
     for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(50_000)));
     const { faults, names } = cluster.disk('a');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
@@ -24,7 +24,7 @@ function fill(node: string, freeShare: number): void {
 }
 
 function free(node: string): void {
-  Object.assign(nodes.cluster.disk(node).faults, soundDisk());
+  Object.assign(nodes.cluster.disk(node).faults, healthyDisk());
 }
 
 async function assertWhole(node: string): Promise<void> {

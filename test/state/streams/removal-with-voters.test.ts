@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
@@ -8,7 +8,7 @@ describe('the removal of a stream whose replicas are voters', () => {
     for (const strict of [true, false]) {
       it(`frees the disks of ${full.join(', ')}, which its records have filled, with strict: ${strict} @slow`, async () => {
         const cluster = new SimCluster(1, names);
-        await cluster.startAll(withCopies(names));
+        await cluster.startAll(withReplication(names));
         await cluster.pass(3000);
         const { streams } = cluster.node('a');
         const stream = await cluster.settle(streams.define('jobs', { topics: ['/in'], strict, whenFull: 'refuse' }));

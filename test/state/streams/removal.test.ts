@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../src/base/text.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
@@ -26,7 +26,7 @@ function fill(...names: readonly string[]): void {
 }
 
 function heal(...names: readonly string[]): void {
-  for (const name of names) Object.assign(nodes.cluster.disk(name).faults, soundDisk());
+  for (const name of names) Object.assign(nodes.cluster.disk(name).faults, healthyDisk());
 }
 
 const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).streams.remove('jobs'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { healthOf } from '../../../src/host/concerns.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';
@@ -187,7 +187,7 @@ describe('the replicas of a stream', () => {
     await nodes.cluster.until(() => rpc.instances('scalebus.streams').some(({ node }) => node === 'a'));
     const jobs = await nodes.cluster.settle(streams.define('jobs'));
     assert.equal((await nodes.cluster.settle(jobs.info())).home, 'a');
-    Object.assign(faults, soundDisk());
+    Object.assign(faults, healthyDisk());
     await nodes.cluster.settle(starting);
   });
 });

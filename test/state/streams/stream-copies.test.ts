@@ -3,7 +3,7 @@ import { call, defineService } from '../../../src/cluster/rpc/contract.js';
 import type { EventStream, StreamDefinition } from '../../../src/state/streams/api.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
-import { soundDisk } from '../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../src/testing/sim-disk.js';
 
 const data = { data: 'data' };
 let cluster: SimCluster;
@@ -243,7 +243,7 @@ describe('a replicated stream', () => {
       assert.deepEqual(await append('a', 'two'), { sequence: 2, repeated: false, copies: 1 });
       await cluster.pass(10_000);
       cluster.kill('b', 'reset');
-      Object.assign(cluster.disk('b').faults, soundDisk());
+      Object.assign(cluster.disk('b').faults, healthyDisk());
       await cluster.settle(cluster.start('b', data));
       await cluster.pass(3000);
       assert.equal((await append('a', 'three')).copies, 2);

@@ -6,7 +6,7 @@ import { type Field, formOf, isData } from '../../../src/config/field.js';
 import { declaredKinds } from '../../../web/forms/declared-kinds.js';
 import { findInputKind, type FormSchema, itemOf, linkParts } from '../../../web/forms/form-schema.js';
 import { chooseVariant, findKey } from '../../../web/forms/form-values.js';
-import { sortKinds, textOfKind } from '../../../web/views/resources/kind-texts.js';
+import { sortKinds, describeKind } from '../../../web/views/resources/kind-texts.js';
 
 const parts = linkParts(declaredKinds.parts);
 
@@ -83,7 +83,7 @@ describe('the schemas of the forms', () => {
 
   it('describe each kind and each of its fields', () => {
     for (const kind of sortKinds(declaredKinds.kinds)) {
-      assert.notEqual(textOfKind(kind).about, '', kind);
+      assert.notEqual(describeKind(kind).about, '', kind);
       const fields = Object.entries(parts[kind]?.properties ?? {});
       const bare = fields.filter(([name, { description }]) => name !== 'kind' && description === undefined);
       assert.deepEqual(

@@ -8,12 +8,12 @@ import {
   findSource,
   listFields,
   textToValue,
-  withTypedTexts,
+  withStringsAsWritten,
   withValue,
 } from '../../../web/forms/form-values.js';
 import { completeYaml } from '../../../web/forms/yaml-completion.js';
 import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.js';
-import { pathToKey, placeFaults, renameInYaml } from '../../../web/forms/yaml-places.js';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-places.js';
 import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
 
 const parts = linkParts(declaredKinds.parts);
@@ -24,7 +24,7 @@ describe('the values of a form', () => {
     const shown = (kind: string, text: string): unknown => {
       const [plain, typed] = [readYaml(text), readTypedYaml(text)];
       assert.ok('value' in plain && 'value' in typed);
-      return withTypedTexts(parts[kind] ?? {}, plain.value, typed.value);
+      return withStringsAsWritten(parts[kind] ?? {}, plain.value, typed.value);
     };
     assert.deepEqual(shown('rollout', 'version: 2.10\ndevices: 007\nlabels: { floor: 01 }\natOnce: 05\n'), {
       version: '2.10',
@@ -80,7 +80,7 @@ describe('the positions in the YAML of a form', () => {
   });
 
   it('map an error to its field, even a missing one', () => {
-    const placed = placeFaults('kind: bridge\nforwards:\n  - from: /a\n  - qos: 7\n', [
+    const placed = mapErrorsToFields('kind: bridge\nforwards:\n  - from: /a\n  - qos: 7\n', [
       { line: 4, column: 5, message: 'qos: give 0, 1 or 2' },
       { line: 3, column: 5, message: 'forwards[0].table: give a table' },
     ]);

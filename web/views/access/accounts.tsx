@@ -4,15 +4,15 @@ import { fieldOf } from '../../forms/form-values.js';
 import { Notice } from '../../ui/basics.js';
 import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
 import { type KindRow, KindTable } from './kind-table.js';
-import { listToText, rightsToText } from './rights-text.js';
+import { listToText, permissionsToText } from './rights-text.js';
 
-const openText =
+const noLoginWarning =
   'This console asks for no login. With the first account it does, so let that account manage all areas.';
 
 /** The Accounts page: the accounts and roles that are stored as resources. */
 export function Accounts({ session }: ViewProps): VNode {
   const mayChange = session.manage.includes('resources');
-  const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? openText : ''} />;
+  const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? noLoginWarning : ''} />;
   if (isResourcePage()) {
     return (
       <>
@@ -21,7 +21,7 @@ export function Accounts({ session }: ViewProps): VNode {
       </>
     );
   }
-  const question = ({ name, tenant = session.tenant }: KindRow): string =>
+  const confirmation = ({ name, tenant = session.tenant }: KindRow): string =>
     (tenant === undefined ? name : `${name}@${tenant}`) === session.user
       ? 'This is your own account. You are logged out, and cannot log in again.'
       : `${name} can no longer log in. Its sessions and tokens end.`;
@@ -34,14 +34,14 @@ export function Accounts({ session }: ViewProps): VNode {
         note="Accounts in the options of a node are not in this list."
         empty="There is no account here yet. Give each person one, so that the audit log names them."
         mayChange={mayChange}
-        question={question}
+        question={confirmation}
         columns={[
           [
             'Logs in with',
             ({ value }) => listToText(['password', 'key'].filter((name) => fieldOf(value, name) !== undefined)),
           ],
           ['Roles', ({ value }) => listToText(fieldOf(value, 'roles'))],
-          ['Own rights', ({ value }) => rightsToText(value), 'wide'],
+          ['Own rights', ({ value }) => permissionsToText(value), 'wide'],
         ]}
       />
       <KindTable
@@ -51,7 +51,7 @@ export function Accounts({ session }: ViewProps): VNode {
         empty="There is no role yet. A role holds permissions that several accounts share."
         mayChange={mayChange}
         question={({ name }) => `This deletes the role ${name}. No account may have it.`}
-        columns={[['Permissions', ({ value }) => rightsToText(value), 'wide']]}
+        columns={[['Permissions', ({ value }) => permissionsToText(value), 'wide']]}
       />
     </>
   );

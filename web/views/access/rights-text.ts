@@ -1,6 +1,6 @@
 import { fieldOf, toItems, valueToText } from '../../forms/form-values.js';
 
-const rights = [
+const permissionNames = [
   'manage',
   'view',
   'devices',
@@ -28,9 +28,9 @@ export function listToText(list: unknown): string {
 }
 
 /** Formats the permissions of an account, a role or a token on one line, such as `manage: rules · view: all`. */
-export function rightsToText(holder: unknown): string {
-  return rights
-    .map((right) => [right, listToText(fieldOf(holder, right))])
-    .flatMap(([right, list]) => (list === '' ? [] : `${right}: ${list}`))
+export function permissionsToText(holder: unknown): string {
+  return permissionNames
+    .map((permission) => [permission, listToText(fieldOf(holder, permission))])
+    .flatMap(([permission, list]) => (list === '' ? [] : `${permission}: ${list}`))
     .join(' · ');
 }

@@ -12,7 +12,7 @@ import { Usage } from './usage.js';
 
 function quotasToText(quotas: unknown): string {
   const entries = isFields(quotas) ? Object.entries(quotas) : [];
-  return entries.map(([name, most]) => `${name}: ${valueToText(most)}`).join(' · ');
+  return entries.map(([name, limit]) => `${name}: ${valueToText(limit)}`).join(' · ');
 }
 
 /** The tenants with their states, limits and usage. */

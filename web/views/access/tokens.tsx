@@ -12,18 +12,18 @@ import { SchemaForm } from '../../forms/schema-form.js';
 import { Card, Code, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Action, Dialog, type FormValues, useWork } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
-import { rightsToText } from './rights-text.js';
+import { permissionsToText } from './rights-text.js';
 
 const pageRows = 50;
-const lifeDays = [1, 7, 30, 90, 366];
+const lifetimeDays = [1, 7, 30, 90, 366];
 
 /** Lists the user's API tokens. An administrator sees the tokens of all users. */
 export function Tokens({ session }: ViewProps): VNode {
   const loaded = useApi(address('tokens'), 10_000);
-  const [isAsking, setAsking] = useState(false);
-  const [made, setMade] = useState<{ readonly id: string; readonly token: string }>();
+  const [isDialogOpen, setDialogOpen] = useState(false);
+  const [created, setCreated] = useState<{ readonly id: string; readonly token: string }>();
   const add = session.isAccount && (
-    <button class="primary" aria-haspopup="dialog" onClick={() => setAsking(true)}>
+    <button class="primary" aria-haspopup="dialog" onClick={() => setDialogOpen(true)}>
       New token
     </button>
   );
@@ -32,7 +32,7 @@ export function Tokens({ session }: ViewProps): VNode {
     : 'There is no token. Log in with an account to make one.';
   return (
     <>
-      {made !== undefined && <NewToken token={made.token} onDone={() => setMade(undefined)} />}
+      {created !== undefined && <NewToken token={created.token} onDone={() => setCreated(undefined)} />}
       <Card
         title="Tokens"
         note="A token never has more permissions than its account, and is revoked when the password changes."
@@ -40,7 +40,7 @@ export function Tokens({ session }: ViewProps): VNode {
       >
         <Show of={loaded}>{(all) => (all.length === 0 ? <NextStep text={empty} /> : <TokenTable all={all} />)}</Show>
       </Card>
-      {isAsking && <TokenDialog onMade={setMade} onClose={() => setAsking(false)} />}
+      {isDialogOpen && <TokenDialog onMade={setCreated} onClose={() => setDialogOpen(false)} />}
     </>
   );
 }
@@ -69,7 +69,11 @@ function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
           ['Label', ({ label }) => label],
           ['Account', ({ user }) => user],
           ['Id', ({ id }) => <Code of={id} />],
-          ['Permissions', ({ rights }) => (rights ? rightsToText(rights) || 'none' : 'those of its account'), 'wide'],
+          [
+            'Permissions',
+            ({ rights }) => (rights ? permissionsToText(rights) || 'none' : 'those of its account'),
+            'wide',
+          ],
           ['Made', ({ createdMs }) => timeToText(createdMs)],
           ['Expires', ({ expiresMs }) => timeToText(expiresMs)],
           ['Actions', toRevoke, 'right'],
@@ -80,13 +84,13 @@ function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
   );
 }
 
-function TokenDialog(props: { onMade: (made: { id: string; token: string }) => void; onClose: () => void }): VNode {
+function TokenDialog(props: { onMade: (created: { id: string; token: string }) => void; onClose: () => void }): VNode {
   const schema = useDeclaredKinds()?.parts['token-rights'];
   const [isLimited, setLimited] = useState(false);
-  const [rights, setRights] = useState<unknown>({});
+  const [permissions, setPermissions] = useState<unknown>({});
   const create = async ({ label = '', life, password = '' }: FormValues): Promise<void> => {
     const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
-    const limit = isLimited && { rights: isFields(rights) ? rights : {} };
+    const limit = isLimited && { rights: isFields(permissions) ? permissions : {} };
     props.onMade(await post('tokens/create', { label, lifeMs, password, ...limit }));
   };
   return (
@@ -99,7 +103,7 @@ function TokenDialog(props: { onMade: (made: { id: string; token: string }) => v
           name: 'life',
           label: 'Expires after',
           initial: '30 days',
-          choices: lifeDays.map((days) => (days === 1 ? '1 day' : `${days} days`)),
+          choices: lifetimeDays.map((days) => (days === 1 ? '1 day' : `${days} days`)),
         },
       ]}
       run={create}
@@ -114,8 +118,8 @@ function TokenDialog(props: { onMade: (made: { id: string; token: string }) => v
       {isLimited && schema !== undefined && (
         <SchemaForm
           schema={schema}
-          value={rights}
-          onChange={(path, value) => setRights((old: unknown) => withValue(old, path, value))}
+          value={permissions}
+          onChange={(path, value) => setPermissions((old: unknown) => withValue(old, path, value))}
         />
       )}
       <label class="field">

@@ -20,7 +20,7 @@ export function Usage({ session }: Pick<ViewProps, 'session'>): VNode {
   return (
     <>
       {name !== '' && <Quotas name={name} />}
-      <Days name={name} isOperator={session.tenant === undefined} />
+      <DailyUsage name={name} isOperator={session.tenant === undefined} />
     </>
   );
 }
@@ -58,7 +58,7 @@ function amountToText({ unit }: QuotaUse, amount: number): string {
   return unit === 'bytes' ? bytesToText(amount) : numberToText(amount);
 }
 
-function Days({ name, isOperator }: { name: string; isOperator: boolean }): VNode {
+function DailyUsage({ name, isOperator }: { name: string; isOperator: boolean }): VNode {
   const loaded = useApi(address('tenants/usage', { name, from: parameter('from'), to: parameter('to') }), 60_000);
   const { data } = loaded;
   const save = data !== undefined && (

@@ -37,7 +37,7 @@ export function useModels(session: SessionInfo): (device: string | undefined) =>
 type Labels = Readonly<Record<string, string>>;
 
 /** The labels of a device, formatted for display. */
-export interface DeviceWords {
+export interface DeviceCaption {
   readonly displayName?: string | undefined;
   /** All labels other than the display name, on one line. */
   readonly line: string;
@@ -49,22 +49,22 @@ export interface DeviceWords {
  */
 export function useLabels(
   session: SessionInfo,
-  named: readonly (string | undefined)[],
-): (device: string | undefined) => DeviceWords | undefined {
-  const devices = new Set(canRead(session, 'devices') ? named.filter((one) => one !== undefined) : []);
-  const lines = useRef(new Map<string, DeviceWords>()).current;
+  deviceNames: readonly (string | undefined)[],
+): (device: string | undefined) => DeviceCaption | undefined {
+  const devices = new Set(canRead(session, 'devices') ? deviceNames.filter((one) => one !== undefined) : []);
+  const cache = useRef(new Map<string, DeviceCaption>()).current;
   const read = async (device: string): Promise<void> => {
     const { labels = {} } = await get(address('devices/get', { device }));
-    lines.set(device, { displayName: findDisplayName(labels), line: labelsToLine(labels) });
+    cache.set(device, { displayName: findDisplayName(labels), line: labelsToLine(labels) });
   };
   const load = async (): Promise<ReadonlySet<string>> => {
-    for (const device of lines.keys()) if (!devices.has(device)) lines.delete(device);
-    const missing = [...devices].filter((device) => !lines.has(device));
+    for (const device of cache.keys()) if (!devices.has(device)) cache.delete(device);
+    const missing = [...devices].filter((device) => !cache.has(device));
     const { failures } = await runOnEach(missing, read, { signal: AbortSignal.timeout(60_000) });
     return new Set(failures.map(({ item }) => item));
   };
   const failed = useLoad(JSON.stringify([...devices].toSorted()), load, 0).data;
-  return (device = '') => (failed?.has(device) === true ? { line: 'Its labels were not read.' } : lines.get(device));
+  return (device = '') => (failed?.has(device) === true ? { line: 'Its labels were not read.' } : cache.get(device));
 }
 
 /** Formats labels on one line. `site` comes first, because the line may be truncated. */

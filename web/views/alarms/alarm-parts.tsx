@@ -12,7 +12,7 @@ import { toVisible } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
 import { Link, Text, Value } from '../../ui/basics.js';
 import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.js';
-import type { DeviceWords } from './alarm-facts.js';
+import type { DeviceCaption } from './alarm-facts.js';
 
 /** Filter of an alarm list. An empty field matches all alarms. */
 export interface AlarmFilter {
@@ -41,11 +41,11 @@ export function Subject({
 }: {
   device: string | undefined;
   name?: string;
-  labels?: DeviceWords | undefined;
+  labels?: DeviceCaption | undefined;
   session: SessionInfo;
 }): VNode {
   if (device === undefined) return <Text of={name || '–'} />;
-  const saysMore = name !== '' && name !== device && !device.endsWith(`/${name}`);
+  const showsKey = name !== '' && name !== device && !device.endsWith(`/${name}`);
   const labels = [displayName && device, line].filter(Boolean).join(', ');
   return (
     <>
@@ -59,7 +59,7 @@ export function Subject({
           <Text of={labels} max={80} />
         </div>
       )}
-      {saysMore && (
+      {showsKey && (
         <div class="muted">
           <Text of={name} />
         </div>

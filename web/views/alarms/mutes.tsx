@@ -35,8 +35,8 @@ const targetFields: readonly FieldProps[] = [
   { name: 'label', label: 'Label', hint: 'site=north' },
 ];
 
-function mute({ length = '', from = '', ...texts }: FormValues): Promise<unknown> {
-  const given = Object.entries(texts).filter(([, text]) => text.trim() !== '');
+function mute({ length = '', from = '', ...inputs }: FormValues): Promise<unknown> {
+  const given = Object.entries(inputs).filter(([, text]) => text.trim() !== '');
   const begin = from === '' ? {} : { fromMs: Date.parse(from) };
   return post('alarms/mute', { ...Object.fromEntries(given), ...begin, forMs: (hours[length] ?? 1) * 3_600_000 });
 }

@@ -15,7 +15,7 @@ import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
 import { useLabels, useModels } from './alarm-facts.js';
 import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 
-const usual = '24h';
+const defaultRange = '24h';
 const changesMax = 500;
 
 interface PastProps {
@@ -45,14 +45,14 @@ export function PastAlarms(props: PastProps): VNode {
 
 function Timeline({ filter: { rule, device = '', severity = '' }, session }: PastProps): VNode {
   const findModel = useModels(session);
-  const range = readRange(usual);
+  const range = readRange(defaultRange);
   const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: changesMax };
   const loaded = useApi(address('timeline', query), range.to === '' ? 5000 : 0);
   const findLabels = useLabels(session, loaded.data?.items.map((one) => one.device || undefined) ?? []);
   return (
     <>
       <div class="stack">
-        <RangeBar usual={usual} />
+        <RangeBar usual={defaultRange} />
       </div>
       <Show of={loaded}>
         {({ items, next, notes = [] }) => (
@@ -86,7 +86,7 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
                   'wide',
                 ],
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
-                ['Ended', (one) => <End of={one} isKnown={range.to === '' && next === undefined} />],
+                ['Ended', (one) => <EndTime of={one} isKnown={range.to === '' && next === undefined} />],
                 ['Handling', ({ handling }) => handling.join('; '), 'wide'],
                 ['Readings', (one) => one.device && <a href={toChartLink(one.device, one)}>Chart</a>, 'right'],
               ]}
@@ -103,7 +103,7 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
  * Shows when an alarm ended. `isKnown` means that the page has all entries up to now, so an alarm without an end is
  * still active.
  */
-function End({ of: { raisedMs, endedMs }, isKnown }: { of: Episode; isKnown: boolean }): VNode {
+function EndTime({ of: { raisedMs, endedMs }, isKnown }: { of: Episode; isKnown: boolean }): VNode {
   if (endedMs === undefined) return <span>{isKnown ? 'not yet' : 'later'}</span>;
   return (
     <>

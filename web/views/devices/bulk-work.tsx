@@ -17,7 +17,7 @@ export function useStop(): { readonly signal: AbortSignal; readonly stop: () => 
 }
 
 /** Maximum number of failures in the table. The saved file has all of them. */
-const shownMax = 100;
+const shownFailuresMax = 100;
 
 interface BulkWorkProps<Item> {
   readonly items: readonly Item[];
@@ -67,7 +67,7 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
   useLayoutEffect(() => button.current?.focus(), []);
   const tried = done + failures.length;
   const rest = `${countToText(items.length - tried)} ${items.length - tried === 1 ? 'was' : 'were'} not tried.`;
-  const ends = {
+  const endMessages = {
     running: '',
     ended: '',
     stopped: `Stopped. ${rest}`,
@@ -76,7 +76,7 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
   const summary = [
     describe(done),
     failures.length === 0 ? '' : `${numberToText(failures.length)} failed.`,
-    ends[state],
+    endMessages[state],
   ];
   return (
     <>
@@ -91,7 +91,7 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
       {failures.length > 0 && (
         <Table
           name="Failures"
-          rows={failures.slice(0, shownMax)}
+          rows={failures.slice(0, shownFailuresMax)}
           columns={[
             ['Device', ({ item }) => nameOf(item)],
             ['Why it failed', ({ why }) => why, 'wide'],

@@ -6,9 +6,9 @@ import { toVisible } from '../../data/format.js';
 import type { FormValues } from '../../ui/forms.js';
 import { ModelField } from './model-field.js';
 import { findOwn, readModelField, titleOf } from './model-values.js';
-import { Choice, Labelled } from './parts.js';
+import { SelectField, Labelled } from './parts.js';
 
-const anything: ValueModel = { type: 'any' };
+const anyValueModel: ValueModel = { type: 'any' };
 const keepChoices = [
   ['', 'Fail'],
   ['3600000', 'Keep the command for 1 hour'],
@@ -25,7 +25,7 @@ export function CommandFields({ command }: { command: CommandModel | undefined }
     <ModelField
       fieldKey="input"
       name="Input"
-      model={command?.input ?? anything}
+      model={command?.input ?? anyValueModel}
       isRequired={command?.input !== undefined}
     />
   );
@@ -37,8 +37,8 @@ export function CommandFields({ command }: { command: CommandModel | undefined }
         <summary>More options</summary>
         <div class="device-fields">
           {isPlain && input}
-          <Choice name="keep" label="If the device is offline" choices={keepChoices} />
-          <Choice name="wait" label="The command is done when" choices={waitChoices} />
+          <SelectField name="keep" label="If the device is offline" choices={keepChoices} />
+          <SelectField name="wait" label="The command is done when" choices={waitChoices} />
         </div>
       </details>
     </>
@@ -51,7 +51,7 @@ export function readCommand(
   name: string,
   command: CommandModel | undefined,
 ): Omit<Changes['devices/command']['input'], 'device'> {
-  const model = command?.input ?? anything;
+  const model = command?.input ?? anyValueModel;
   const input = readModelField(values, 'input', 'Input', model) ?? (model.type === 'object' ? {} : undefined);
   const { keep = '', wait } = values;
   return {
@@ -133,7 +133,7 @@ export function AnyValueFields({ product }: { product: ProductModel | undefined 
   return (
     <PartChoice label="Property" parts={findWritable(product)}>
       {(model) => (
-        <ModelField fieldKey="value" name="Value" model={{ ...(model ?? anything), title: 'Value' }} isRequired />
+        <ModelField fieldKey="value" name="Value" model={{ ...(model ?? anyValueModel), title: 'Value' }} isRequired />
       )}
     </PartChoice>
   );
@@ -142,7 +142,7 @@ export function AnyValueFields({ product }: { product: ProductModel | undefined 
 /** Reads the values of `AnyValueFields` as an object with one property. Throws if the value is empty. */
 export function readAnyValue(values: FormValues, product: ProductModel | undefined): Readonly<Record<string, unknown>> {
   const { name = '' } = values;
-  const value = readModelField(values, 'value', 'Value', findOwn(product?.properties, name) ?? anything);
+  const value = readModelField(values, 'value', 'Value', findOwn(product?.properties, name) ?? anyValueModel);
   if (value === undefined) throw new Error('Give a value.');
   return { [name]: value };
 }

@@ -10,9 +10,9 @@ import { Table } from '../../ui/table.js';
 import { AnyCommandFields, CommandFields, readAnyCommand, readCommand } from './command-fields.js';
 import type { DeviceProps } from './device-values.js';
 import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
-import { Opener, Titled } from './parts.js';
+import { DialogButton, Titled } from './parts.js';
 
-function Kept({
+function QueuedCommand({
   device,
   of: { id, untilMs },
   title,
@@ -38,17 +38,21 @@ function Kept({
 
 /** Lists the commands of the device's model, each with a form, and the commands that are queued for the device. */
 export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
-  const [answer, setAnswer] = useState('');
+  const [resultMessage, setResultMessage] = useState('');
   const commands = product?.commands;
   const send = async (command: ReturnType<typeof readCommand>): Promise<void> => {
-    setAnswer('');
+    setResultMessage('');
     const result = await post('devices/command', { ...command, device });
-    setAnswer(resultToText(result, command.name, findOwn(commands, command.name)));
+    setResultMessage(resultToText(result, command.name, findOwn(commands, command.name)));
   };
-  const question = `The command goes to ${device}.`;
+  const confirmation = `The command goes to ${device}.`;
   if (!mayChange && kept.length === 0) return null;
   const tools = mayChange && commands === undefined && (
-    <Action label="Send a command" question={question} run={async (values) => send(readAnyCommand(values, product))}>
+    <Action
+      label="Send a command"
+      question={confirmation}
+      run={async (values) => send(readAnyCommand(values, product))}
+    >
       <AnyCommandFields product={product} />
     </Action>
   );
@@ -58,9 +62,9 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
       note={commands === undefined ? 'No model lists its commands, so it can get any.' : undefined}
       tools={tools}
     >
-      <Notice tone="good" text={answer} />
+      <Notice tone="good" text={resultMessage} />
       {kept.map((one) => (
-        <Kept
+        <QueuedCommand
           key={one.id}
           device={device}
           of={one}
@@ -80,18 +84,18 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
             [
               'Actions',
               ([name, model]) => (
-                <Opener label="Send" name={titleOf(name, model)}>
+                <DialogButton label="Send" name={titleOf(name, model)}>
                   {(close) => (
                     <Dialog
                       label={toVisible(`Send ${titleOf(name, model)}`, 60)}
-                      question={question}
+                      question={confirmation}
                       run={async (values) => send(readCommand(values, name, model))}
                       onClose={close}
                     >
                       <CommandFields command={model} />
                     </Dialog>
                   )}
-                </Opener>
+                </DialogButton>
               ),
               'right',
             ],
@@ -104,10 +108,10 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
 
 function resultToText(result: DeviceCommandResult, name: string, model: CommandModel | undefined): string {
   const output = result.status === 'replied' ? valueWithUnit(result.output ?? undefined, model?.output) : '';
-  const ends = {
+  const outcomes = {
     replied: output === '' ? 'the device has done it.' : `the device replied ${output}`,
     sent: 'sent.',
     kept: 'kept until the device connects.',
   };
-  return `${titleOf(name, model)} at ${timeToText(Date.now())}: ${ends[result.status]}`;
+  return `${titleOf(name, model)} at ${timeToText(Date.now())}: ${outcomes[result.status]}`;
 }

@@ -23,7 +23,9 @@ interface ConnectProps {
 export function Connect(props: ConnectProps): VNode {
   return (
     <Card title="Connect" note="Run this line in a terminal. It sends one sample report as this device.">
-      <Show of={useApi(address('devices/listeners'), 30_000)}>{(fleet) => <Ways {...props} fleet={fleet} />}</Show>
+      <Show of={useApi(address('devices/listeners'), 30_000)}>
+        {(fleet) => <ConnectCommand {...props} fleet={fleet} />}
+      </Show>
     </Card>
   );
 }
@@ -32,7 +34,7 @@ export function Connect(props: ConnectProps): VNode {
  * Lets the user choose a listener, and shows the command for it. Listeners at which the device can already log in come
  * first, and among them those of the page's node.
  */
-function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
+function ConnectCommand({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
   const [chosen, choose] = useState('');
   const [nowMs] = useState(Date.now);
   const { device, secretNames = [] } = info;
@@ -54,7 +56,7 @@ function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetLi
     .filter((one) => one.protocols.includes('json') && findLogin(one, sender) !== undefined)
     .toSorted((one, other) => rank(one) - rank(other));
   const listener = usable.find((one) => nameOf(one) === chosen) ?? usable[0];
-  if (listener === undefined) return <NextStep text={whyNone(fleet)} />;
+  if (listener === undefined) return <NextStep text={explainNoListener(fleet)} />;
   if (!hasJsonTopic(device)) {
     return (
       <NextStep text="No MQTT topic can name this device: its product and its id each need 1 to 64 characters without /, + and #." />
@@ -73,7 +75,7 @@ function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetLi
           )}
         </Labelled>
       )}
-      <Line text={toConnectLine(listener, hostFor(listener), sender)} />
+      <CopyableLine text={toConnectLine(listener, hostFor(listener), sender)} />
       <Notice
         tone={info.disabled === true ? 'warn' : 'info'}
         text={info.disabled === true ? 'The device is disabled, so it is refused.' : explain(listener, sender)}
@@ -82,7 +84,7 @@ function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetLi
   );
 }
 
-function whyNone({ listeners, missing, userPrefix }: FleetListeners): string {
+function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): string {
   if (missing.length > 0) {
     return `No address is known, because these nodes do not answer or are of an earlier release: ${missing.join(', ')}.`;
   }
@@ -117,7 +119,7 @@ function explainPassword({ password, hasPassword, hasToken }: Sender): string {
     : 'The device has no password yet. Set a secret first.';
 }
 
-function Line({ text }: { text: string }): VNode {
+function CopyableLine({ text }: { text: string }): VNode {
   const code = useRef<HTMLElement>(null);
   const [copied, setCopied] = useState('');
   const { error, start } = useWork();

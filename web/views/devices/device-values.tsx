@@ -10,7 +10,7 @@ import { Table } from '../../ui/table.js';
 import { AnyValueFields, readAnyValue } from './command-fields.js';
 import { ModelField } from './model-field.js';
 import { findOwn, readModelField, titleOf, valueWithUnit } from './model-values.js';
-import { Choice, Opener, Titled, WantedBadge } from './parts.js';
+import { SelectField, DialogButton, Titled, DesiredBadge } from './parts.js';
 
 /** Props shared by the cards on a device's page. */
 export interface DeviceProps {
@@ -37,11 +37,11 @@ export function Values({
   const isWritable = Object.values(product?.properties ?? {}).some(({ write }) => write === true);
   const tools = (
     <>
-      {wanted && <WantedBadge of={wanted.state} />}
+      {wanted && <DesiredBadge of={wanted.state} />}
       {mayChange && product?.properties === undefined && <SetAnyValue device={device} />}
     </>
   );
-  const toWanted = (name: string): VNode | undefined => {
+  const toDesired = (name: string): VNode | undefined => {
     const value = findOwn(wanted?.values, name);
     if (value === undefined) return undefined;
     return (
@@ -69,7 +69,7 @@ export function Values({
             columns={[
               ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
               ['Reported', (name) => toValue(findOwn(properties, name), modelOf(name))],
-              (isWritable || wanted !== undefined) && ['Desired', toWanted],
+              (isWritable || wanted !== undefined) && ['Desired', toDesired],
               ['Reported at', (name) => findOwn(timesMs, name) && timeToText(timesMs[name]), 'wide'],
               mayChange &&
                 (isWritable || wanted !== undefined) && [
@@ -96,13 +96,13 @@ export function Values({
 /** Button to set an arbitrary property, for a device whose model lists no properties. */
 function SetAnyValue({ device }: { device: string }): VNode {
   return (
-    <Opener label="Set a value">
+    <DialogButton label="Set a value">
       {(close) => (
         <SetDialog label="Set a value" device={device} read={(typed) => readAnyValue(typed, undefined)} onClose={close}>
           <AnyValueFields product={undefined} />
         </SetDialog>
       )}
-    </Opener>
+    </DialogButton>
   );
 }
 
@@ -133,7 +133,7 @@ function RowTools({
   return (
     <>
       {isWanted && (
-        <Opener label="Stop wanting" name={title}>
+        <DialogButton label="Stop wanting" name={title}>
           {(close) => (
             <Dialog
               label="Stop wanting"
@@ -142,10 +142,10 @@ function RowTools({
               onClose={close}
             />
           )}
-        </Opener>
+        </DialogButton>
       )}
       {model?.write === true && (
-        <Opener label="Set" name={title}>
+        <DialogButton label="Set" name={title}>
           {(close) => (
             <SetDialog
               label={toVisible(`Set ${title}`, 60)}
@@ -156,13 +156,13 @@ function RowTools({
               <ModelField fieldKey="value" name={name} model={model} initial={initial} isRequired />
             </SetDialog>
           )}
-        </Opener>
+        </DialogButton>
       )}
     </>
   );
 }
 
-const ways = [
+const deliveryChoices = [
   ['want', 'Want it: sent until the device reports it, also after it was offline'],
   ['write', 'Send it once, now'],
 ] as const;
@@ -187,7 +187,7 @@ function SetDialog({
   return (
     <Dialog label={label} question={`The value goes to ${device}.`} run={set} onClose={onClose}>
       {children}
-      <Choice name="way" label="How" choices={ways} />
+      <SelectField name="way" label="How" choices={deliveryChoices} />
     </Dialog>
   );
 }

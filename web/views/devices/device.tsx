@@ -23,7 +23,7 @@ import { type DeviceProps, Values } from './device-values.js';
 import { settingToText } from './entry-changes.js';
 import { EditDialog, freshPassword, SecretDialog } from './entry-dialogs.js';
 import { findOwn, titleOf, valueWithUnit } from './model-values.js';
-import { Chips, Facts, Opener, StateBadge, Tick } from './parts.js';
+import { Chips, DetailList, DialogButton, StateBadge, CheckboxField } from './parts.js';
 
 const DeviceAlarms = lazy(async () => (await import('../alarms/device-alarms.js')).DeviceAlarms);
 const DeviceHistory = lazy(async () => (await import('../history/device-history.js')).DeviceHistory);
@@ -81,7 +81,7 @@ export function Device({
             <Values key="values" values={values} info={info} product={product} mayChange={mayChange} />,
             <Commands key="commands" info={info} product={product} mayChange={mayChange} />,
             <Card key="facts" title="Details">
-              <DeviceFacts info={info} product={product} />
+              <DeviceDetails info={info} product={product} />
             </Card>,
             <DeviceRecords key="records" device={device} product={product} />,
             <Log key="log" device={device} />,
@@ -95,8 +95,8 @@ export function Device({
 
 /** Returns the link back to the device list, with the filter, page and columns that the user had chosen. */
 function linkToList(): string {
-  const kept = ['search', 'product', 'label', 'state', 'wanted', 'after', 'columns'];
-  return linkTo('devices', Object.fromEntries(kept.map((name) => [name, parameter(name)])));
+  const names = ['search', 'product', 'label', 'state', 'wanted', 'after', 'columns'];
+  return linkTo('devices', Object.fromEntries(names.map((name) => [name, parameter(name)])));
 }
 
 /** Header of the page. It is compact, so that the charts are visible without scrolling. */
@@ -121,7 +121,7 @@ function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCou
   );
 }
 
-function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
+function DeviceDetails({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
   const { device, sinceMs, reason, node, edge, via, parent = via, labels, settings, secretNames } = info;
   const name = nameToRef(device).product;
   const others = listOtherLabels(labels);
@@ -130,7 +130,7 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
     return [titleOf(own, model), model === undefined ? settingToText(value) : valueWithUnit(value, model)];
   };
   return (
-    <Facts
+    <DetailList
       of={[
         ['In this state since', sinceMs && timeToText(sinceMs)],
         ['Reason', reason],
@@ -166,8 +166,10 @@ function Tools({ info, product }: Omit<DeviceProps, 'mayChange'>): VNode {
   };
   return (
     <>
-      <Opener label="Edit">{(close) => <EditDialog info={info} product={product} onClose={close} />}</Opener>
-      <Opener label="Set a secret">{(close) => <SecretDialog info={info} onClose={close} />}</Opener>
+      <DialogButton label="Edit">
+        {(close) => <EditDialog info={info} product={product} onClose={close} />}
+      </DialogButton>
+      <DialogButton label="Set a secret">{(close) => <SecretDialog info={info} onClose={close} />}</DialogButton>
       {(state === 'online' || state === 'silent') && edge === undefined && (
         <Action
           label="Disconnect"
@@ -192,7 +194,7 @@ function Tools({ info, product }: Omit<DeviceProps, 'mayChange'>): VNode {
         question={`This disconnects ${device}, and deletes its labels, settings, secrets and latest values. It cannot be undone.`}
         run={({ history }) => remove(history !== undefined)}
       >
-        <Tick name="history" label="Also delete its readings, events and alarms" />
+        <CheckboxField name="history" label="Also delete its readings, events and alarms" />
       </Action>
     </>
   );

@@ -17,8 +17,8 @@ import { mayAddDevices } from './device-scope.js';
 import { Device } from './device.js';
 import { AddDialog } from './entry-dialogs.js';
 import { ExportDialog, type ListFilter } from './export-dialog.js';
-import { ColumnsDialog, findProperties, listAskedProperties, listColumns } from './list-columns.js';
-import { Opener, StateFigures } from './parts.js';
+import { ColumnsDialog, findProperties, listRequestedProperties, listColumns } from './list-columns.js';
+import { DialogButton, StateFigures } from './parts.js';
 import { SelectionBar } from './selection.js';
 
 const ImportDialog = lazy(async () => (await import('./import-dialog.js')).ImportDialog);
@@ -64,7 +64,7 @@ function List(props: ListProps): VNode {
     address('devices/table', {
       ...filter,
       after: parameter('after'),
-      property: listAskedProperties(products, product),
+      property: listRequestedProperties(products, product),
     }),
     5000,
   );
@@ -110,17 +110,19 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
   return (
     <>
       {properties !== undefined && properties.all.length > 1 && (
-        <Opener label="Columns">{(close) => <ColumnsDialog properties={properties} onClose={close} />}</Opener>
+        <DialogButton label="Columns">
+          {(close) => <ColumnsDialog properties={properties} onClose={close} />}
+        </DialogButton>
       )}
       {devices.length > 0 && (
-        <Opener label="Export">{(close) => <ExportDialog filter={filter} onClose={close} />}</Opener>
+        <DialogButton label="Export">{(close) => <ExportDialog filter={filter} onClose={close} />}</DialogButton>
       )}
       {mayAdd && (
         <>
-          <Opener label="Import">{(close) => <ImportDialog {...adding} onClose={close} />}</Opener>
-          <Opener label="Add a device" isPrimary>
+          <DialogButton label="Import">{(close) => <ImportDialog {...adding} onClose={close} />}</DialogButton>
+          <DialogButton label="Add a device" isPrimary>
             {(close) => <AddDialog {...adding} onClose={close} />}
-          </Opener>
+          </DialogButton>
           {parameter('new') !== '' && <AddDialog {...adding} onClose={endAdding} />}
         </>
       )}

@@ -44,7 +44,7 @@ export function findChanges(what: string, before: readonly Pair[], typed: readon
 }
 
 /** Generates a secret of 120 random bits, in characters that are safe for any shell and device. */
-export function drawSecret(): string {
+export function generateSecret(): string {
   const alphabet = 'abcdefghijkmnpqrstuvwxyz23456789';
   return Array.from(crypto.getRandomValues(new Uint8Array(24)), (byte) => alphabet[byte % alphabet.length]).join('');
 }

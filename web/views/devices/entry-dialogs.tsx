@@ -10,10 +10,10 @@ import { linkTo } from '../../data/place.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
 import { changeDevice } from './change-device.js';
 import { checkInScope, type DeviceScope } from './device-scope.js';
-import { drawSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
+import { generateSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
 import { ModelField } from './model-field.js';
 import { listTypedSettings, readModelField, toFieldKey } from './model-values.js';
-import { Choice, Labelled, Suggesting } from './parts.js';
+import { SelectField, Labelled, AutocompleteField } from './parts.js';
 
 /**
  * Passwords that were just set, by device. The connect command shows the password until the user leaves the device's
@@ -50,14 +50,14 @@ export function AddDialog({
   };
   return (
     <Dialog label="Add a device" question="Its page then shows the line that connects it." run={add} onClose={onClose}>
-      <Suggesting
+      <AutocompleteField
         name="product"
         label="Product"
         initial={product || (products.length === 1 ? (products[0] ?? '') : '')}
         offers={products}
         isRequired
       />
-      <Suggesting
+      <AutocompleteField
         name="id"
         label="Id"
         hint="Such as its serial number. It cannot be changed later."
@@ -78,7 +78,7 @@ export function AddDialog({
 
 function NameField({ initial }: { initial: string }): VNode {
   return (
-    <Suggesting
+    <AutocompleteField
       name="displayName"
       label="Display name"
       hint="Optional. Lists and alarms show it."
@@ -142,7 +142,7 @@ export function EditDialog({
           onChange={setSettings}
         />
       )}
-      <Suggesting
+      <AutocompleteField
         name="parent"
         label="Parent"
         hint="Optional. The device that it sits behind, as product/id."
@@ -200,7 +200,7 @@ export function SecretDialog({
       onClose={onClose}
     >
       <SecretField label="Secret" isRequired />
-      <Suggesting
+      <AutocompleteField
         name="name"
         label="Name"
         hint="password for MQTT and HTTP, accessToken for devices of ThingsBoard."
@@ -208,7 +208,7 @@ export function SecretDialog({
         offers={[...new Set(['password', 'accessToken', ...secretNames])]}
         isRequired
       />
-      {secretNames.length > 0 && <Choice name="overlap" label="The old secret" choices={overlaps} />}
+      {secretNames.length > 0 && <SelectField name="overlap" label="The old secret" choices={overlaps} />}
     </Dialog>
   );
 }
@@ -228,7 +228,7 @@ function SecretField({ label, hint, isRequired }: { label: string; hint?: string
             spellcheck={false}
             onInput={({ currentTarget }) => setSecret(currentTarget.value)}
           />
-          <button type="button" onClick={() => setSecret(drawSecret())}>
+          <button type="button" onClick={() => setSecret(generateSecret())}>
             Generate
           </button>
         </div>

@@ -7,7 +7,7 @@ import { saveFile } from '../../data/save-file.js';
 import { Notice } from '../../ui/basics.js';
 import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { useStop } from './bulk-work.js';
-import { Choice, countToText, Modal } from './parts.js';
+import { SelectField, countToText, Modal } from './parts.js';
 
 /** The filter of the device list, as read from the URL. */
 export type ListFilter = Readonly<Record<'search' | 'product' | 'label' | 'state' | 'wanted', string>>;
@@ -35,11 +35,11 @@ export function ExportDialog({
     const devices: ExportedDevice[] = [];
     const last = only && [...only].toSorted().at(-1);
     // The state or labels of a selected device may have changed since it was selected, so filter by name only.
-    const wanted = only === undefined ? filter : { search: filter.search, product: filter.product };
+    const query = only === undefined ? filter : { search: filter.search, product: filter.product };
     for (let after: string | undefined = ''; after !== undefined;) {
       setNote(`${countToText(devices.length)} so far…`);
       const at: string = after;
-      const page = await get(address('devices/export', { ...wanted, after: at, limit: 1000 }));
+      const page = await get(address('devices/export', { ...query, after: at, limit: 1000 }));
       if (signal.aborted) return;
       devices.push(...page.devices.filter(({ device }) => only?.has(device) ?? true));
       after = last !== undefined && (page.next ?? last) >= last ? undefined : page.next;
@@ -67,7 +67,7 @@ export function ExportDialog({
             {only === undefined ? 'all devices that match the filter' : 'the selected devices'}, and no secrets. An
             import reads it again. A device that has only connected, and was never added, is left out.
           </p>
-          <Choice name="format" label="Format" choices={formats} />
+          <SelectField name="format" label="Format" choices={formats} />
           <Notice tone="info" text={error === '' ? note : ''} />
           <Notice text={error} />
           <div class="row end">

@@ -14,14 +14,14 @@ import { Chips, countToText, Labelled, Modal } from './parts.js';
 import { runOnEach } from './run-on-each.js';
 
 /** The dry-run result of one row. `note` lists the fields that would change, or says why the row is refused. */
-interface Trial extends Partial<ImportRow> {
+interface DryRunRow extends Partial<ImportRow> {
   readonly line: number;
   readonly result: DevicePutTrial['result'] | 'refused';
   readonly note: string;
 }
 
 interface Preview extends ImportPlan {
-  readonly trials: readonly Trial[];
+  readonly trials: readonly DryRunRow[];
 }
 
 export interface ImportProps {
@@ -32,7 +32,7 @@ export interface ImportProps {
 }
 
 /** Maximum number of rows that get a dry run. Each dry run is a request, and writes an entry to the audit log. */
-const triedMax = 500;
+const dryRunRowsMax = 500;
 const shownMax = 100;
 /** Tone and label of each result. The order of the keys is the sort order of the preview. */
 const badges = {
@@ -117,28 +117,28 @@ async function readPreview(file: File, product: string, scope: DeviceScope, sign
     throw new Error(`The file is larger than ${bytesToText(fileBytesMax)}. Use scalebus device import in a terminal.`);
   }
   const plan = await readImportPlan(new Uint8Array(await file.arrayBuffer()), product, await get(address('products')));
-  const trials = plan.faults.map(({ line, fault }): Trial => ({ line, result: 'refused', note: fault }));
+  const dryRunRows = plan.faults.map(({ line, fault }): DryRunRow => ({ line, result: 'refused', note: fault }));
   const tryRow = async (row: ImportRow): Promise<void> => {
     checkInScope(scope, row.device, false);
     const { result, changes } = await post('devices/try-put', { device: row.device, entry: row.entry });
-    trials.push({ ...row, result, note: result === 'changed' ? changes.join(', ') : '' });
+    dryRunRows.push({ ...row, result, note: result === 'changed' ? changes.join(', ') : '' });
   };
-  const { failures } = await runOnEach(plan.rows.slice(0, triedMax), tryRow, { signal, givesUp: false });
-  for (const { item, why } of failures) trials.push({ ...item, result: 'refused', note: why });
-  return { ...plan, trials: trials.toSorted((one, other) => rank(one) - rank(other) || one.line - other.line) };
+  const { failures } = await runOnEach(plan.rows.slice(0, dryRunRowsMax), tryRow, { signal, givesUp: false });
+  for (const { item, why } of failures) dryRunRows.push({ ...item, result: 'refused', note: why });
+  return { ...plan, trials: dryRunRows.toSorted((one, other) => rank(one) - rank(other) || one.line - other.line) };
 }
 
-function rank({ result }: Trial): number {
+function rank({ result }: DryRunRow): number {
   return Object.keys(badges).indexOf(result);
 }
 
 function PreviewRows({ preview, products }: { preview: Preview; products: readonly string[] }): VNode {
   const { columns, rows, trials } = preview;
-  const count = (wanted: Trial['result']): string =>
-    numberToText(trials.filter(({ result }) => result === wanted).length);
+  const count = (expected: DryRunRow['result']): string =>
+    numberToText(trials.filter(({ result }) => result === expected).length);
   const rest =
-    rows.length > triedMax
-      ? ` ${countToText(rows.length - triedMax, 'further row')} can be read, and are not compared with the cluster.`
+    rows.length > dryRunRowsMax
+      ? ` ${countToText(rows.length - dryRunRowsMax, 'further row')} can be read, and are not compared with the cluster.`
       : '';
   const unknown = [...preview.products].filter((name) => !products.includes(name));
   return (

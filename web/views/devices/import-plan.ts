@@ -37,20 +37,20 @@ export async function readImportPlan(
   const file = openFile(bytes, product, models);
   const strays = new SettingTypoDetector(models, file.delimiter);
   const rows: ImportRow[] = [];
-  const faults: { line: number; fault: string }[] = [];
+  const errors: { line: number; fault: string }[] = [];
   for await (const row of file.rows) {
-    if ('fault' in row) faults.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
+    if ('fault' in row) errors.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
     else {
       rows.push(row);
       strays.add(row);
     }
     // Yield to the browser, so that it can paint and handle input.
-    if ((rows.length + faults.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
+    if ((rows.length + errors.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
   }
   const products = new Set(rows.map(({ device }) => nameToRef(device).product));
   const warnings = strays.list().map(({ line, text }) => `Line ${line}: ${text}.`);
   for (const note of file.notes) warnings.push(`The import has ${note}.`);
-  return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults, products, warnings };
+  return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults: errors, products, warnings };
 }
 
 function openFile(bytes: Uint8Array, product: string, products: readonly ProductModel[]): DeviceFile {

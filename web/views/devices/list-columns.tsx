@@ -13,19 +13,19 @@ import type { Column } from '../../ui/table.js';
 import { compareUrgency, findDevice } from '../alarms/alarm-facts.js';
 import { joinNames, splitNames } from '../history/history-series.js';
 import { findOwn, labelOf, titleOf, valueToText, valueWithUnit } from './model-values.js';
-import { Chips, StateBadge, Tick, WantedBadge } from './parts.js';
+import { Chips, StateBadge, CheckboxField, DesiredBadge } from './parts.js';
 
-const [usualColumns, columnsMax, mixedValues] = [4, 12, 3];
+const [defaultColumnCount, columnsMax, summaryValuesMax] = [4, 12, 3];
 
 function readChosen(): readonly string[] {
   return splitNames(parameter('columns')).slice(0, columnsMax);
 }
 
 /** Returns the properties that the list may show. The query names them, so that the node returns them first. */
-export function listAskedProperties(products: readonly ProductModel[], product: string): readonly string[] {
+export function listRequestedProperties(products: readonly ProductModel[], product: string): readonly string[] {
   const models = products.filter(({ name }) => product === '' || name === product);
-  const usual = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, usualColumns));
-  return [...new Set([...readChosen(), ...usual])].slice(0, 60);
+  const defaults = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, defaultColumnCount));
+  return [...new Set([...readChosen(), ...defaults])].slice(0, 60);
 }
 
 /** The properties that can be shown as columns when all rows belong to one product. */
@@ -46,7 +46,7 @@ export function findProperties(
   const reported = rows.flatMap(({ values }) => Object.keys(values)).toSorted();
   const all = [...new Set([...Object.keys(product?.properties ?? {}), ...reported])];
   const chosen = readChosen().filter((one) => all.includes(one));
-  return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, usualColumns) };
+  return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, defaultColumnCount) };
 }
 
 export function listColumns(
@@ -78,7 +78,7 @@ export function listColumns(
     ],
     rows.some(({ wanted }) => wanted !== undefined) && [
       'Desired',
-      ({ wanted }) => wanted && <WantedBadge of={wanted.state} />,
+      ({ wanted }) => wanted && <DesiredBadge of={wanted.state} />,
     ],
     rows.some(({ refused }) => refused !== undefined) && [
       'Refused',
@@ -135,7 +135,7 @@ function toSummary({ device, values }: DeviceTableRow, products: readonly Produc
   if (names.length === 0) return undefined;
   return (
     <span class="device-summary">
-      {names.slice(0, mixedValues).map((name) => (
+      {names.slice(0, summaryValuesMax).map((name) => (
         <span key={name}>
           <span class="muted">
             <Text of={titleOf(name, findOwn(properties, name))} max={30} />
@@ -169,7 +169,7 @@ export function ColumnsDialog({
     >
       <div class="device-fields">
         {all.map((name, index) => (
-          <Tick
+          <CheckboxField
             key={name}
             name={`c${index}`}
             label={labelOf(name, findOwn(product?.properties, name))}

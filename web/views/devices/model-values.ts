@@ -82,18 +82,18 @@ export function toFieldKey(parent: string, name: string): string {
 
 /** Reads the value from the inputs of `ModelField`, or `undefined` if they are empty. Throws on invalid JSON. */
 export function readModelField(
-  texts: Readonly<Record<string, string>>,
+  formValues: Readonly<Record<string, string>>,
   key: string,
   name: string,
   model: ValueModel,
 ): unknown {
   if (model.type === 'object' && model.fields !== undefined) {
     const given = Object.entries(model.fields)
-      .map(([own, field]) => [own, readModelField(texts, toFieldKey(key, own), own, field)] as const)
+      .map(([own, field]) => [own, readModelField(formValues, toFieldKey(key, own), own, field)] as const)
       .filter(([, value]) => value !== undefined);
     return given.length === 0 ? undefined : Object.fromEntries(given);
   }
-  const text = texts[key] ?? '';
+  const text = formValues[key] ?? '';
   if (text === '') return undefined;
   const choices = choicesOf(model);
   if (choices !== undefined) return choices[Number(text)];

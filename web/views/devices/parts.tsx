@@ -8,7 +8,7 @@ import { Badge, Figures, Link, Text } from '../../ui/basics.js';
  * A button that opens a dialog. `name` extends its accessible label, to distinguish it from the same button in other
  * rows.
  */
-export function Opener({
+export function DialogButton({
   label,
   name,
   isPrimary = false,
@@ -86,7 +86,7 @@ export function Labelled({
 }
 
 /** A text input that suggests the values in `offers` and accepts any other. */
-export function Suggesting({
+export function AutocompleteField({
   name,
   label,
   hint,
@@ -126,7 +126,7 @@ export function Suggesting({
 }
 
 /** A labelled select. The first choice is the default. */
-export function Choice({
+export function SelectField({
   name,
   label,
   choices,
@@ -151,7 +151,7 @@ export function Choice({
 }
 
 /** A labelled checkbox. */
-export function Tick({ name, label, isOn = false }: { name: string; label: string; isOn?: boolean }): VNode {
+export function CheckboxField({ name, label, isOn = false }: { name: string; label: string; isOn?: boolean }): VNode {
   return (
     <label class="tick">
       <input type="checkbox" name={name} defaultChecked={isOn} />
@@ -178,11 +178,11 @@ export function StateFigures({ of }: { of: Readonly<Record<DeviceInfo['state'], 
   );
 }
 
-const wantedBadges = { 'in-sync': ['good', 'in sync'], pending: ['warn', 'pending'], refused: ['bad', 'refused'] };
+const desiredBadges = { 'in-sync': ['good', 'in sync'], pending: ['warn', 'pending'], refused: ['bad', 'refused'] };
 
 /** Shows whether a device has reported its desired values. */
-export function WantedBadge({ of }: { of: keyof typeof wantedBadges }): VNode {
-  const [tone, text] = wantedBadges[of];
+export function DesiredBadge({ of }: { of: keyof typeof desiredBadges }): VNode {
+  const [tone, text] = desiredBadges[of];
   return <span class={`badge ${tone}`}>{text}</span>;
 }
 
@@ -225,7 +225,7 @@ export function Titled({ name, model }: { name: string; model: { readonly title?
 }
 
 /** Shows name-value pairs side by side, and omits those without a value. */
-export function Facts({ of }: { of: readonly (readonly [name: string, value: ComponentChildren])[] }): VNode {
+export function DetailList({ of }: { of: readonly (readonly [name: string, value: ComponentChildren])[] }): VNode {
   return (
     <dl class="device-facts">
       {of

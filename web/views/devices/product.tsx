@@ -12,9 +12,9 @@ import { Table } from '../../ui/table.js';
 import { useActiveAlarms } from '../alarms/alarm-facts.js';
 import { AnyValueFields, findWritable, hasChoice, readAnyValue } from './command-fields.js';
 import { hasName } from './device-scope.js';
-import { listAskedProperties, listColumns } from './list-columns.js';
+import { listRequestedProperties, listColumns } from './list-columns.js';
 import { findOwn, limitsToText, titleOf, unitOf, valueWithUnit } from './model-values.js';
-import { Facts, Opener, StateFigures, Titled } from './parts.js';
+import { DetailList, DialogButton, StateFigures, Titled } from './parts.js';
 
 const shownDevices = 5;
 const ifUnknown = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
@@ -31,7 +31,7 @@ export function Product({
 }): VNode {
   const { name } = product;
   const page = useApi(
-    address('devices/table', { product: name, limit: shownDevices, property: listAskedProperties(products, name) }),
+    address('devices/table', { product: name, limit: shownDevices, property: listRequestedProperties(products, name) }),
     5000,
   );
   const counts = useApi(address('devices/count', { product: name }), 10_000).data;
@@ -156,7 +156,7 @@ function Head({ product, session }: { product: ProductModel; session: SessionInf
   );
   return (
     <Card title={titleOf(name, product)} tools={tools}>
-      <Facts
+      <DetailList
         of={[
           ['Name', name],
           ['A message with a wrong value', ifInvalid === 'refuse' ? 'is refused' : 'passes, and is counted'],
@@ -178,8 +178,8 @@ function Properties({
   target: string;
   mayChange: boolean;
 }): VNode {
-  const wishes = useApi(address('devices/wanted'), 5000).data;
-  const wanted = wishes?.find((one) => one.target === target)?.values;
+  const desiredStates = useApi(address('devices/wanted'), 5000).data;
+  const desired = desiredStates?.find((one) => one.target === target)?.values;
   const modelOf = (name: string): ValueModel | undefined => findOwn(product.properties, name);
   const tools = mayChange && hasChoice(findWritable(product)) && (
     <Action
@@ -191,8 +191,8 @@ function Properties({
     </Action>
   );
   const toTools = (name: string): VNode | false =>
-    findOwn(wanted, name) !== undefined && (
-      <Opener label="Stop wanting" name={titleOf(name, modelOf(name))}>
+    findOwn(desired, name) !== undefined && (
+      <DialogButton label="Stop wanting" name={titleOf(name, modelOf(name))}>
         {(close) => (
           <Dialog
             label="Stop wanting"
@@ -201,13 +201,13 @@ function Properties({
             onClose={close}
           />
         )}
-      </Opener>
+      </DialogButton>
     );
   return (
     <Card title="Properties" tools={tools}>
       <Table
         name="Properties"
-        rows={Object.keys({ ...product.properties, ...wanted })}
+        rows={Object.keys({ ...product.properties, ...desired })}
         keyOf={(name) => name}
         empty="The model lists no properties, so its devices may report any."
         columns={[
@@ -216,11 +216,11 @@ function Properties({
           ['Unit', (name) => unitOf(modelOf(name))],
           ['Writable', (name) => (modelOf(name)?.write === true ? 'yes' : '')],
           ['Values', (name) => limitsToText(modelOf(name) ?? { type: 'any' }), 'wide'],
-          wanted !== undefined && [
+          desired !== undefined && [
             'Desired state of all devices',
-            (name) => valueWithUnit(findOwn(wanted, name), modelOf(name)),
+            (name) => valueWithUnit(findOwn(desired, name), modelOf(name)),
           ],
-          wanted !== undefined && mayChange && ['Actions', toTools, 'right'],
+          desired !== undefined && mayChange && ['Actions', toTools, 'right'],
         ]}
       />
     </Card>

@@ -10,7 +10,7 @@ export interface Progress<Item> {
  * Number of items processed concurrently. A browser opens six connections to a server, and the page needs some for its
  * other requests.
  */
-const atOnce = 4;
+const concurrency = 4;
 /** Number of consecutive failures after which `runOnEach` stops, unless `givesUp` is false. */
 export const failuresInRowMax = 100;
 
@@ -33,23 +33,23 @@ export async function runOnEach<Item>(
 ): Promise<Progress<Item>> {
   const rest = items.values();
   const failures: { item: Item; why: string }[] = [];
-  let [done, inRow, hasGivenUp] = [0, 0, false];
+  let [done, failuresInRow, hasGivenUp] = [0, 0, false];
   const run = async (): Promise<void> => {
     for (const item of rest) {
       if (signal.aborted || hasGivenUp) return;
       try {
         await work(item);
         done += 1;
-        inRow = 0;
+        failuresInRow = 0;
       } catch (error) {
         failures.push({ item, why: error instanceof Error ? error.message : String(error) });
-        inRow += 1;
-        hasGivenUp ||= givesUp && inRow >= failuresInRowMax;
+        failuresInRow += 1;
+        hasGivenUp ||= givesUp && failuresInRow >= failuresInRowMax;
       }
       onProgress?.({ done, failures, state: 'running' });
     }
   };
-  await Promise.all(Array.from({ length: atOnce }, run));
+  await Promise.all(Array.from({ length: concurrency }, run));
   if (done + failures.length === items.length) return { done, failures, state: 'ended' };
   return { done, failures, state: signal.aborted ? 'stopped' : 'gave-up' };
 }

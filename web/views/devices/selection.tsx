@@ -20,7 +20,7 @@ import {
   readAnyValue,
 } from './command-fields.js';
 import { type ListFilter, ExportDialog } from './export-dialog.js';
-import { countToText, Opener, Suggesting, Tick } from './parts.js';
+import { countToText, DialogButton, AutocompleteField, CheckboxField } from './parts.js';
 
 const selectedMax = 200_000;
 
@@ -70,9 +70,9 @@ export function SelectionBar({ selected, select, filter, hasMore, products, mayC
               Show history
             </a>
           )}
-          <Opener label="Export these">
+          <DialogButton label="Export these">
             {(end) => <ExportDialog filter={filter} only={selected} onClose={end} />}
-          </Opener>
+          </DialogButton>
           {actions.map((action) => (
             <button
               key={action.label}
@@ -139,7 +139,7 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
       return (device) => post('devices/command', { ...sent, device });
     },
   };
-  const want: BulkAction = {
+  const setDesired: BulkAction = {
     label: 'Want a value',
     question: 'Each device gets this value now, or when it connects, until it reports it.',
     result: 'got the desired value',
@@ -151,7 +151,7 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
   };
   return [
     ...(hasChoice(product?.commands) ? [command] : []),
-    ...(hasChoice(findWritable(product)) ? [want] : []),
+    ...(hasChoice(findWritable(product)) ? [setDesired] : []),
     ...entryActions,
   ];
 }
@@ -163,8 +163,14 @@ const entryActions: readonly BulkAction[] = [
     result: 'changed',
     fields: (
       <>
-        <Suggesting name="name" label="Name of the label" initial="" offers={[]} isRequired />
-        <Suggesting name="value" label="Value" hint="Leave it empty to remove the label." initial="" offers={[]} />
+        <AutocompleteField name="name" label="Name of the label" initial="" offers={[]} isRequired />
+        <AutocompleteField
+          name="value"
+          label="Value"
+          hint="Leave it empty to remove the label."
+          initial=""
+          offers={[]}
+        />
       </>
     ),
     prepare:
@@ -191,7 +197,7 @@ const entryActions: readonly BulkAction[] = [
       'This disconnects these devices, and deletes their labels, settings, secrets and latest values. It cannot be undone.',
     result: 'deleted',
     isDangerous: true,
-    fields: <Tick name="history" label="Also delete their readings, events and alarms" />,
+    fields: <CheckboxField name="history" label="Also delete their readings, events and alarms" />,
     prepare:
       ({ history }) =>
       (device) =>

@@ -8,11 +8,11 @@ import { joinNames } from './history-series.js';
  * The charts on the page of a device. They read the URL parameters `from`, `to`, `every`, `aggregate` and `properties`.
  */
 export function DeviceHistory({ device, alarms }: { device: string; alarms: readonly Alarm[] }): VNode {
-  const kept = Object.fromEntries(
+  const chartParameters = Object.fromEntries(
     ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
   );
   const compare = (
-    <a class="button" href={linkTo('history', { devices: joinNames([device]), ...kept })}>
+    <a class="button" href={linkTo('history', { devices: joinNames([device]), ...chartParameters })}>
       Compare with other devices
     </a>
   );

@@ -21,7 +21,7 @@ interface RecordsProps {
 const [rowsMax, pageRows] = [20, 200];
 const lookBackMs = 30 * 86_400_000;
 /** Margin by which a query extends into the future, because the browser's clock may be behind the node's. */
-const aheadMs = 300_000;
+const clockSkewMarginMs = 300_000;
 
 /**
  * Shows the newest readings and events of a device, up to the end of the charts' time range. Renders nothing if no
@@ -48,12 +48,12 @@ function useNewest<Item extends { readonly timeMs: number }>(
   }) => Promise<{ readonly items: readonly Item[]; readonly next?: string }>,
 ): ReturnType<typeof useLoad<readonly Item[]>> & { readonly note: string } {
   const range = readRange('1h');
-  const ask = ({ fromMs, toMs }: Span): ReturnType<typeof read> =>
+  const readSpan = ({ fromMs, toMs }: Span): ReturnType<typeof read> =>
     read({ device: [device], from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), limit: pageRows });
   const load = async (): Promise<readonly Item[]> => {
     const { toMs = Date.now() } = findSpan(range, Date.now()) ?? {};
-    const span = { fromMs: Math.max(0, toMs - lookBackMs), toMs: range.to === '' ? toMs + aheadMs : toMs };
-    return (await readNewest(ask, span, rowsMax)).toReversed();
+    const span = { fromMs: Math.max(0, toMs - lookBackMs), toMs: range.to === '' ? toMs + clockSkewMarginMs : toMs };
+    return (await readNewest(readSpan, span, rowsMax)).toReversed();
   };
   const loaded = useLoad(`${device} ${range.to}`, load, range.to === '' ? 10_000 : 0);
   const end = range.to === '' ? '' : ` before ${timeToText(Date.parse(range.to))}`;

@@ -23,13 +23,13 @@ const [ofCharts, ofReadings] = ['The values of the charts', 'Each reading, as it
 
 /** The Export button, which saves the shown time range as a CSV file. */
 export function ExportHistory(props: ExportProps): VNode {
-  const [asked, setAsked] = useState<ExportProps>();
+  const [dialogProps, setDialogProps] = useState<ExportProps>();
   return (
     <>
-      <button aria-haspopup="dialog" onClick={() => setAsked(props)}>
+      <button aria-haspopup="dialog" onClick={() => setDialogProps(props)}>
         Export
       </button>
-      {asked !== undefined && <ExportDialog {...asked} onClose={() => setAsked(undefined)} />}
+      {dialogProps !== undefined && <ExportDialog {...dialogProps} onClose={() => setDialogProps(undefined)} />}
     </>
   );
 }

@@ -14,12 +14,12 @@ import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from './chart-marks.
 import { ExportHistory } from './export-history.js';
 import { HistoryNotes } from './history-notes.js';
 import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
-import { type HistoryWish, loadHistory, type ShownHistory } from './load-history.js';
+import { type HistoryRequest, loadHistory, type ShownHistory } from './load-history.js';
 import { NoHistory } from './no-history.js';
 import { goBy, goToRange, RangeBar, readRange } from './range-bar.js';
 import { findLengthMs, type Move, spanToRange } from './time-range.js';
 
-const usual = '1h';
+const defaultRange = '1h';
 const aggregates: readonly (readonly [HistoryAggregate, string])[] = [
   ['mean', 'Mean'],
   ['min', 'Minimum'],
@@ -59,11 +59,11 @@ const keyboard = {
     const move = moves[event.key];
     if (move === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
-    goBy(move, usual);
+    goBy(move, defaultRange);
   },
 };
 /** Shared empty list. Its stable identity keeps `useMemo` from recomputing while the products load. */
-const none: readonly ProductModel[] = [];
+const noProducts: readonly ProductModel[] = [];
 
 /**
  * Charts of the given devices, with the controls for time range, aggregate, period and properties. `children` are
@@ -80,10 +80,10 @@ export function HistoryCharts({
   tools?: ComponentChildren;
   children?: ComponentChildren;
 }): VNode {
-  const wish = { ...readWish(devices), first: listAlarmed(alarms) };
-  const everyMs = wish.to !== '' ? 0 : (findLengthMs(wish.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
-  const loaded = useLoad(JSON.stringify(wish), () => loadHistory(wish), everyMs);
-  const products = useApi(address('products'), 60_000).data ?? none;
+  const request = { ...readHistoryRequest(devices), first: listAlarmed(alarms) };
+  const everyMs = request.to !== '' ? 0 : (findLengthMs(request.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
+  const loaded = useLoad(JSON.stringify(request), () => loadHistory(request), everyMs);
+  const products = useApi(address('products'), 60_000).data ?? noProducts;
   const shown = loaded.data;
   return (
     <>
@@ -92,13 +92,13 @@ export function HistoryCharts({
         {devices.length > 0 && (
           <>
             <div class="top">
-              <RangeBar usual={usual} />
+              <RangeBar usual={defaultRange} />
               <div class="row">
                 {tools}
                 {shown !== undefined && shown.series.length > 0 && <ExportHistory shown={shown} products={products} />}
               </div>
             </div>
-            <Choices wish={wish} shown={shown} products={products} />
+            <ChartOptions wish={request} shown={shown} products={products} />
           </>
         )}
       </section>
@@ -118,9 +118,9 @@ export function HistoryCharts({
   );
 }
 
-function readWish(devices: readonly string[]): HistoryWish {
+function readHistoryRequest(devices: readonly string[]): HistoryRequest {
   return {
-    ...readRange(usual),
+    ...readRange(defaultRange),
     devices,
     properties: splitNames(parameter('properties')),
     aggregate: aggregates.find(([name]) => name === parameter('aggregate'))?.[0] ?? 'mean',
@@ -128,12 +128,12 @@ function readWish(devices: readonly string[]): HistoryWish {
   };
 }
 
-function Choices({
+function ChartOptions({
   wish,
   shown,
   products,
 }: {
-  wish: HistoryWish;
+  wish: HistoryRequest;
   shown: ShownHistory | undefined;
   products: readonly ProductModel[];
 }): VNode {
@@ -145,8 +145,13 @@ function Choices({
   const offered = (shown?.known ?? []).map(({ property }) => property).filter((one) => !properties.includes(one));
   return (
     <div class="filter">
-      <Select label="Aggregate" value={wish.aggregate} choices={aggregates} take={(aggregate) => go({ aggregate })} />
-      <Select label="Period" value={wish.every} choices={periods} take={(every) => go({ every })} />
+      <Select
+        label="Aggregate"
+        value={wish.aggregate}
+        choices={aggregates}
+        take={(aggregate) => navigate({ aggregate })}
+      />
+      <Select label="Period" value={wish.every} choices={periods} take={(every) => navigate({ every })} />
       <Select
         label="Properties"
         value=""
@@ -164,10 +169,10 @@ function Choices({
 }
 
 function choose(properties: readonly string[]): void {
-  go({ properties: joinNames(properties) });
+  navigate({ properties: joinNames(properties) });
 }
 
-function go(query: Readonly<Record<string, string>>): void {
+function navigate(query: Readonly<Record<string, string>>): void {
   location.hash = linkWith(query);
 }
 

@@ -64,7 +64,7 @@ function findNumber(value: unknown): number | undefined {
 }
 
 /** Extracts the numeric series from a query result. */
-export function answerToSeries(
+export function resultToSeries(
   {
     timesMs,
     series,

@@ -9,7 +9,7 @@ import { NextStep, Notice, Text } from '../../ui/basics.js';
 import { Chip, HistoryCharts } from './history-charts.js';
 import { devicesMax, joinNames, splitNames } from './history-series.js';
 
-const offersMax = 12;
+const suggestionsMax = 12;
 
 /** The History page, which compares the readings of several devices. */
 export function History({ session }: ViewProps): VNode {
@@ -31,7 +31,7 @@ function choose(devices: readonly string[]): void {
 }
 
 async function findDevices(search: string): Promise<readonly string[]> {
-  const page = await get(address('devices', { search, limit: offersMax + devicesMax }));
+  const page = await get(address('devices', { search, limit: suggestionsMax + devicesMax }));
   return page.devices.map(({ device }) => device);
 }
 
@@ -40,7 +40,7 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
   const [typed, setTyped] = useState('');
   const search = typed.trim();
   const found = useLoad(search, () => findDevices(search), devices.length === 0 ? 5000 : 0);
-  const offers = (found.data ?? []).filter((one) => !devices.includes(one)).slice(0, offersMax);
+  const offers = (found.data ?? []).filter((one) => !devices.includes(one)).slice(0, suggestionsMax);
   const isFull = devices.length >= devicesMax;
   const add = (device: string | undefined): void => {
     if (device === undefined || isFull) return;
@@ -85,7 +85,7 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
         (isFull ? (
           <Notice tone="info" text={`A chart has at most ${devicesMax} devices. Remove one first.`} />
         ) : (
-          <Offers offers={offers} isStale={found.isStale} add={add} />
+          <Suggestions offers={offers} isStale={found.isStale} add={add} />
         ))}
       {devices.length === 0 && (
         <p class="muted">Choose up to {devicesMax} devices. Each property gets a chart, with a line for each device.</p>
@@ -94,7 +94,7 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
   );
 }
 
-function Offers({
+function Suggestions({
   offers,
   isStale,
   add,

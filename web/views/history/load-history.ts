@@ -6,7 +6,7 @@ import type { Span } from '../../ui/chart-lines.js';
 import { putFirst } from './chart-marks.js';
 import {
   addOlderSeries,
-  answerToSeries,
+  resultToSeries,
   chartsMax,
   findHistory,
   isSelected,
@@ -16,7 +16,7 @@ import {
 import { choosePeriod, findLengthMs, findSpan, type TimeRange } from './time-range.js';
 
 /** The chart parameters, as read from the URL. */
-export interface HistoryWish extends TimeRange {
+export interface HistoryRequest extends TimeRange {
   readonly devices: readonly string[];
   /** Properties to draw. If empty, the first numeric properties are drawn. */
   readonly properties: readonly string[];
@@ -27,9 +27,9 @@ export interface HistoryWish extends TimeRange {
   readonly every: string;
 }
 
-/** The data loaded for a `HistoryWish`, ready to be drawn. */
+/** The data loaded for a `HistoryRequest`, ready to be drawn. */
 export interface ShownHistory {
-  readonly wish: HistoryWish;
+  readonly wish: HistoryRequest;
   readonly span: Span;
   readonly every: string;
   readonly series: readonly Series[];
@@ -51,7 +51,7 @@ interface StreamPart extends TimeRange {
   readonly device: string;
 }
 
-interface StreamAnswer {
+interface StreamResult {
   readonly part: StreamPart;
   readonly series: readonly Series[];
   readonly note?: string | undefined;
@@ -63,50 +63,50 @@ interface StreamAnswer {
  * Loads the chart data from the history. It falls back to a stream for devices that the history does not have, and for
  * the time before a device's first reading in the history.
  */
-export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
-  const { devices, from, to, aggregate } = wish;
+export async function loadHistory(request: HistoryRequest): Promise<ShownHistory> {
+  const { devices, from, to, aggregate } = request;
   const histories = await get(address('readings/histories'));
   const nowMs = Date.now();
-  const span = findSpan(wish, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
+  const span = findSpan(request, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
   const withHistory = devices.filter((device) => findHistory(histories, device) !== undefined);
   const keepMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
-  const every = wish.every || choosePeriod(span, nowMs - keepMs);
+  const every = request.every || choosePeriod(span, nowMs - keepMs);
   // Query the range as a single period first, to discover the properties. Fetching every period of every property could
   // return too many values.
-  const whole =
+  const overview =
     withHistory.length === 0 ? undefined : await get(address('readings/query', { device: withHistory, from, to }));
-  const stored = whole === undefined ? [] : answerToSeries(whole, 'mean');
-  const recorded = devices.filter((device) => whole?.series.some(({ group }) => group === device));
-  const others = await Promise.all(
+  const stored = overview === undefined ? [] : resultToSeries(overview, 'mean');
+  const recorded = devices.filter((device) => overview?.series.some(({ group }) => group === device));
+  const streamResults = await Promise.all(
     devices.map((device) =>
-      readStream({ device, from, to }, every, recorded.includes(device) ? whole?.timesMs[0] : undefined),
+      readStream({ device, from, to }, every, recorded.includes(device) ? overview?.timesMs[0] : undefined),
     ),
   );
-  const streamed = others.flatMap(({ series }) => series);
+  const streamed = streamResults.flatMap(({ series }) => series);
   const byPath = new Map([...streamed, ...stored].map(({ device, property }) => [property, { device, property }]));
   const known = [...byPath.values()].toSorted((left, right) => compareNames(left.property, right.property));
-  const drawn = putFirst(known, wish.first)
+  const drawn = putFirst(known, request.first)
     .map(({ property }) => property)
-    .filter((path) => wish.properties.length === 0 || isSelected(path, wish.properties))
+    .filter((path) => request.properties.length === 0 || isSelected(path, request.properties))
     .slice(0, chartsMax);
   const property = drawn.filter((path) => stored.some((one) => one.property === path));
   const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const question = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
-  const answer = property.length === 0 ? undefined : await get(address('readings/query', question));
+  const query = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
+  const result = property.length === 0 ? undefined : await get(address('readings/query', query));
   const isMixed = aggregate !== 'mean' && streamed.length > 0;
   const hasHistory = withHistory.length > 0;
-  const isUnrecorded = !hasHistory && others.every((one) => one.isUnrecorded === true);
+  const isUnrecorded = !hasHistory && streamResults.every((one) => one.isUnrecorded === true);
   const notes = [
-    ...((answer ?? whole)?.notes ?? []),
-    ...(isUnrecorded ? [] : others.flatMap(({ note }) => note ?? [])),
+    ...((result ?? overview)?.notes ?? []),
+    ...(isUnrecorded ? [] : streamResults.flatMap(({ note }) => note ?? [])),
     ...(isMixed ? ['Reports that are only in a stream are shown as means.'] : []),
   ];
   const series = addOlderSeries(
-    answer === undefined ? [] : answerToSeries(answer, aggregate),
+    result === undefined ? [] : resultToSeries(result, aggregate),
     streamed.filter((one) => drawn.includes(one.property)),
   );
-  const parts = others.filter((one) => one.series.length > 0).map(({ part }) => part);
-  return { wish, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };
+  const parts = streamResults.filter((one) => one.series.length > 0).map(({ part }) => part);
+  return { wish: request, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };
 }
 
 /**
@@ -114,7 +114,7 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
  * defined only if the history has readings of the device. Errors become a note, so that one device cannot break the
  * other charts.
  */
-async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamAnswer> {
+async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamResult> {
   const { device } = range;
   const periodMs = findLengthMs(period) ?? 0;
   try {

@@ -25,9 +25,9 @@ const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
  * Reads the time range from the URL, and falls back to the given default if it is missing or invalid. Links of earlier
  * releases have `range` instead of `from`.
  */
-export function readRange(usual: string): TimeRange {
+export function readRange(defaultRange: string): TimeRange {
   const given = { from: parameter('from') || parameter('range'), to: parameter('to') };
-  return findSpan(given, Date.now()) === undefined ? { from: usual, to: '' } : given;
+  return findSpan(given, Date.now()) === undefined ? { from: defaultRange, to: '' } : given;
 }
 
 /** Navigates to another time range. It resets the period and the page, which applied to the old range. */
@@ -36,14 +36,14 @@ export function goToRange(range: TimeRange): void {
 }
 
 /** Zooms or shifts the time range in the URL. */
-export function goBy(move: Move, usual: string): void {
-  goToRange(moveRange(readRange(usual), move, Date.now()));
+export function goBy(move: Move, defaultRange: string): void {
+  goToRange(moveRange(readRange(defaultRange), move, Date.now()));
 }
 
 /** Controls for the time range, which is stored in the URL. */
 export function RangeBar({ usual }: { usual: string }): VNode {
   const range = readRange(usual);
-  const [asked, setAsked] = useState<readonly [from: string, to: string]>();
+  const [dialogRange, setDialogRange] = useState<readonly [from: string, to: string]>();
   const { fromMs = 0, toMs = 0 } = findSpan(range, Date.now()) ?? {};
   const isPreset = range.to === '' && presets.includes(range.from);
   const isLast = range.to === '' && findLengthMs(range.from) !== undefined;
@@ -66,7 +66,7 @@ export function RangeBar({ usual }: { usual: string }): VNode {
         <button
           aria-haspopup="dialog"
           aria-current={!isPreset}
-          onClick={() => setAsked([toLocalInput(fromMs), toLocalInput(toMs)])}
+          onClick={() => setDialogRange([toLocalInput(fromMs), toLocalInput(toMs)])}
         >
           Other range
         </button>
@@ -81,20 +81,20 @@ export function RangeBar({ usual }: { usual: string }): VNode {
       <span class="muted" role="status">
         {isPreset ? '' : text}
       </span>
-      {asked !== undefined && (
+      {dialogRange !== undefined && (
         <Dialog
           label="Show the range"
           question="The times are those of this computer."
-          run={takeRange}
-          onClose={() => setAsked(undefined)}
+          run={applyRange}
+          onClose={() => setDialogRange(undefined)}
         >
           <label class="field">
             From
-            <input name="from" type="datetime-local" step="1" required defaultValue={asked[0]} />
+            <input name="from" type="datetime-local" step="1" required defaultValue={dialogRange[0]} />
           </label>
           <label class="field">
             To
-            <input name="to" type="datetime-local" step="1" required defaultValue={asked[1]} />
+            <input name="to" type="datetime-local" step="1" required defaultValue={dialogRange[1]} />
           </label>
         </Dialog>
       )}
@@ -102,7 +102,7 @@ export function RangeBar({ usual }: { usual: string }): VNode {
   );
 }
 
-async function takeRange({ from = '', to = '' }: FormValues): Promise<void> {
+async function applyRange({ from = '', to = '' }: FormValues): Promise<void> {
   const span = findSpan({ from, to }, Date.now());
   if (span === undefined) throw new Error('The range must begin before its end.');
   goToRange(spanToRange(span));

@@ -28,14 +28,14 @@ export function findSpan({ from, to }: TimeRange, nowMs: number): Span | undefin
   return fromMs < toMs ? { fromMs, toMs } : undefined;
 }
 
-function timeToAddress(ms: number): string {
+function timeToParameter(ms: number): string {
   return new Date(Math.max(0, Math.round(ms / 1000) * 1000)).toISOString().replace('.000', '');
 }
 
 /** Converts a span to an absolute range in whole seconds. A short span is widened, so that it has several periods. */
 export function spanToRange({ fromMs, toMs }: Span): TimeRange {
-  const lackMs = Math.max(0, spanMsMin - (toMs - fromMs)) / 2;
-  return { from: timeToAddress(fromMs - lackMs), to: timeToAddress(toMs + lackMs) };
+  const paddingMs = Math.max(0, spanMsMin - (toMs - fromMs)) / 2;
+  return { from: timeToParameter(fromMs - paddingMs), to: timeToParameter(toMs + paddingMs) };
 }
 
 /** A way to zoom or shift a range. */
@@ -68,8 +68,8 @@ export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRang
  * summaries.
  */
 export function choosePeriod({ fromMs, toMs }: Span, hoursUntilMs = 0): string {
-  const leastMs = Math.max((toMs - fromMs) / periodsMax, fromMs < hoursUntilMs ? 3_600_000 : 0);
-  return periods.find((period) => (findLengthMs(period) ?? 0) >= leastMs) ?? 'month';
+  const periodMsMin = Math.max((toMs - fromMs) / periodsMax, fromMs < hoursUntilMs ? 3_600_000 : 0);
+  return periods.find((period) => (findLengthMs(period) ?? 0) >= periodMsMin) ?? 'month';
 }
 
 /** Formats a time as the value of a `datetime-local` input. */

@@ -7,14 +7,14 @@ const minuteMs = 60_000;
 export type DayLine = readonly (number | undefined)[];
 
 /** Returns the time of an index in a line that has `length` values and ends at `endMs`. */
-export function placeToMs(place: number, length: number, endMs: number): number {
-  return endMs - (length - 1 - place) * minuteMs;
+export function indexToMs(minuteIndex: number, length: number, endMs: number): number {
+  return endMs - (length - 1 - minuteIndex) * minuteMs;
 }
 
 /** Sums the named figures for each of the last `length` minutes. The sum has a gap wherever one of the figures has. */
 export function toDayLine(columns: DayColumns['columns'], names: readonly Figure[], length: number): DayLine {
-  return Array.from({ length }, (_, place) => {
-    const sum = names.reduce((all, name) => all + (columns[name]?.at(place - length) ?? Number.NaN), 0);
+  return Array.from({ length }, (_, minuteIndex) => {
+    const sum = names.reduce((all, name) => all + (columns[name]?.at(minuteIndex - length) ?? Number.NaN), 0);
     return Number.isNaN(sum) ? undefined : sum;
   });
 }
@@ -30,8 +30,10 @@ export function countMinutes(columns: DayColumns['columns']): number {
 
 /** Splits a line into runs that have only values or only gaps. `from` is inclusive, and `to` is exclusive. */
 export function toRuns(line: DayLine): readonly { from: number; to: number; isGap: boolean }[] {
-  const isGap = (place: number): boolean => line[place] === undefined;
-  const starts = line.flatMap((_, place) => (place === 0 || isGap(place) !== isGap(place - 1) ? place : []));
+  const isGap = (minuteIndex: number): boolean => line[minuteIndex] === undefined;
+  const starts = line.flatMap((_, minuteIndex) =>
+    minuteIndex === 0 || isGap(minuteIndex) !== isGap(minuteIndex - 1) ? minuteIndex : [],
+  );
   return starts.map((from, index) => ({ from, to: starts[index + 1] ?? line.length, isGap: isGap(from) }));
 }
 

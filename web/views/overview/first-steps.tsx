@@ -14,16 +14,16 @@ interface FirstStepsProps {
   readonly counts: Readonly<Record<DeviceState, number>> | undefined;
 }
 
-const key = 'scalebus-first-steps';
+const storageKey = 'scalebus-first-steps';
 
 /**
  * A checklist that leads from an empty cluster to a working fleet. Steps are checked off automatically, and the card
  * disappears when all are done.
  */
 export function FirstSteps(props: FirstStepsProps): VNode | null {
-  const [isHidden, setHidden] = useState(findStorage()?.getItem(key) === 'hidden');
+  const [isHidden, setHidden] = useState(findStorage()?.getItem(storageKey) === 'hidden');
   const hide = (): void => {
-    findStorage()?.setItem(key, 'hidden');
+    findStorage()?.setItem(storageKey, 'hidden');
     setHidden(true);
     document.querySelector('h1')?.focus();
   };
@@ -33,7 +33,7 @@ export function FirstSteps(props: FirstStepsProps): VNode | null {
 /** Polls a list until it has an entry. `isFilled` is `undefined` until the first response arrives. */
 function useFirst<T>(
   path: Address<T> | false,
-  findName: (answer: T) => string | undefined,
+  findName: (response: T) => string | undefined,
 ): { readonly isFilled: boolean | undefined; readonly name?: string | undefined } {
   const [found, setFound] = useState<string>();
   const { data } = useApi(path === false || found !== undefined ? undefined : path, 4000);

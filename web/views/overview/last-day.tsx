@@ -7,12 +7,12 @@ import { numberToText, timeToText } from '../../data/format.js';
 import { linkWith, parameter } from '../../data/place.js';
 import { Card, Show } from '../../ui/basics.js';
 import { type Column, Table } from '../../ui/table.js';
-import { countMinutes, type DayLine, findRange, findTop, placeToMs, toDayLine, toRuns } from './day-lines.js';
+import { countMinutes, type DayLine, findRange, findTop, indexToMs, toDayLine, toRuns } from './day-lines.js';
 
 /** A chart: its title, and the figures whose sum it shows. */
 export type Series = readonly [title: string, names: readonly Figure[]];
 
-interface Drawn {
+interface ChartLine {
   readonly title: string;
   readonly line: DayLine;
 }
@@ -26,8 +26,8 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
   const minutes = countMinutes(columns);
   // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.
-  const usual = ranges.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
-  const hours = ranges.find((one) => String(one) === parameter('hours')) ?? usual;
+  const defaultHours = ranges.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
+  const hours = ranges.find((one) => String(one) === parameter('hours')) ?? defaultHours;
   const [isTable, setTable] = useState(false);
   const [pointer, setPointer] = useState<number>();
   useEffect(() => setPointer(undefined), [hours]);
@@ -69,18 +69,18 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
   );
 }
 
-interface DayChartProps extends Drawn {
+interface DayChartProps extends ChartLine {
   readonly endMs: number;
   /** Index of the minute under the pointer, whose value is shown. */
   readonly pointer: number | undefined;
-  readonly point: (place: number) => void;
+  readonly point: (minuteIndex: number) => void;
 }
 
 function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode {
   const { length } = line;
   const top = findTop(findRange(line)?.[1] ?? 0);
   const shapes = useMemo(() => toShapes(line, top), [line]);
-  const clockAt = (place: number): string => toClock(placeToMs(place, length, endMs));
+  const clockAt = (minuteIndex: number): string => toClock(indexToMs(minuteIndex, length, endMs));
   const follow = ({ clientX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
     const { left, width } = currentTarget.getBoundingClientRect();
     point(Math.max(0, Math.min(length - 1, Math.floor((length * (clientX - left)) / width))));
@@ -125,7 +125,7 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
 
 function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 'line', string>> {
   const shapes = { gap: '', area: '', line: '' };
-  const toY = (place: number): string => (100 - (100 * (line[place] ?? 0)) / top).toFixed(1);
+  const toY = (minuteIndex: number): string => (100 - (100 * (line[minuteIndex] ?? 0)) / top).toFixed(1);
   for (const { from, to, isGap } of toRuns(line)) {
     if (isGap) shapes.gap += `M${from} 0H${to}V100H${from}Z`;
     else {
@@ -138,10 +138,10 @@ function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 
   return shapes;
 }
 
-function Ranges(props: { name: string; drawn: readonly Drawn[]; length: number; endMs: number }): VNode {
+function Ranges(props: { name: string; drawn: readonly ChartLine[]; length: number; endMs: number }): VNode {
   const { name, drawn, length, endMs } = props;
   const size = length / tableRows;
-  const toColumn = ({ title, line }: Drawn): Column<number> => [
+  const toColumn = ({ title, line }: ChartLine): Column<number> => [
     title,
     (from) => rangeToText(line.slice(from, from + size)),
     'right',
@@ -150,7 +150,7 @@ function Ranges(props: { name: string; drawn: readonly Drawn[]; length: number; 
     <Table<number>
       name={name}
       rows={Array.from({ length: tableRows }, (_, row) => length - (row + 1) * size)}
-      columns={[['Until', (from) => timeToText(placeToMs(from + size - 1, length, endMs))], ...drawn.map(toColumn)]}
+      columns={[['Until', (from) => timeToText(indexToMs(from + size - 1, length, endMs))], ...drawn.map(toColumn)]}
     />
   );
 }

@@ -21,7 +21,7 @@ import { WeakPoints } from './weak-points.js';
 type Counts = Readonly<Record<DeviceState, number>>;
 
 /** The data of the Overview page. Each field is `undefined` until it has loaded. */
-interface Present {
+interface OverviewData {
   readonly counts: Counts | undefined;
   readonly fleet: FleetFigures | undefined;
   readonly alarms: number | undefined;
@@ -39,7 +39,7 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
   const { data: counts, error: countError } = useCounts(canRead(session, 'devices'));
   const alarms = useActiveAlarms(session);
   const backlogs = useBacklogs(session);
-  const present = {
+  const overviewData = {
     counts,
     fleet: fleet.data,
     alarms: hasAlarms ? alarms.data?.total : 0,
@@ -54,7 +54,7 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
       <Notice text={error && `${error}\nThese are the last known figures.`} />
       {hasAlarms && <UrgentAlarms loaded={alarms} session={session} />}
       <Problems of={problems} />
-      <Figures of={[...fleetCards(session, present), ...workCards(session, present)]} />
+      <Figures of={[...fleetCards(session, overviewData), ...workCards(session, overviewData)]} />
       {isEmpty && steps}
       {series.length > 0 && <LastDay series={series} />}
       <Backlogs loaded={backlogs} />
@@ -126,7 +126,10 @@ function countAll({ online, offline, silent, unknown }: Counts): number {
   return online + offline + silent + unknown;
 }
 
-function fleetCards({ view, hasAllDevices }: SessionInfo, { counts, fleet }: Present): readonly (FigureCard | false)[] {
+function fleetCards(
+  { view, hasAllDevices }: SessionInfo,
+  { counts, fleet }: OverviewData,
+): readonly (FigureCard | false)[] {
   return [
     view.includes('devices') && deviceCard(counts),
     hasAllDevices && view.includes('clients') && ['Connections', fleet?.connections, 'open now', linkTo('sessions')],
@@ -134,7 +137,10 @@ function fleetCards({ view, hasAllDevices }: SessionInfo, { counts, fleet }: Pre
   ];
 }
 
-function workCards({ view }: SessionInfo, { alarms, backlogs, cluster }: Present): readonly (FigureCard | false)[] {
+function workCards(
+  { view }: SessionInfo,
+  { alarms, backlogs, cluster }: OverviewData,
+): readonly (FigureCard | false)[] {
   const stuck = backlogs?.filter(({ state }) => state !== undefined).length ?? 0;
   return [
     view.includes('alarms') && [

@@ -1,5 +1,5 @@
 /** How the console describes a kind of resource to the user. */
-interface KindText {
+interface KindDescription {
   readonly title: string;
   readonly about: string;
   /** YAML that follows the `kind` line in the template of a new resource. */
@@ -8,7 +8,7 @@ interface KindText {
   readonly next?: readonly [label: string, view: string];
 }
 
-const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
+const kindDescriptions: ReadonlyMap<string, KindDescription> = new Map<string, KindDescription>([
   [
     'product',
     {
@@ -48,11 +48,11 @@ const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
 ]);
 
 /** Returns the description of a kind. A kind that a program defines gets only its name as the title. */
-export function textOfKind(kind: string): KindText {
-  return kindTexts.get(kind) ?? { title: kind, about: '' };
+export function describeKind(kind: string): KindDescription {
+  return kindDescriptions.get(kind) ?? { title: kind, about: '' };
 }
 
 /** Sorts kinds in the order in which an operator typically needs them. Unknown kinds come last. */
 export function sortKinds(kinds: readonly string[]): readonly string[] {
-  return [...new Set([...kindTexts.keys(), ...kinds])].filter((kind) => kinds.includes(kind));
+  return [...new Set([...kindDescriptions.keys(), ...kinds])].filter((kind) => kinds.includes(kind));
 }

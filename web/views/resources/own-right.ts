@@ -5,7 +5,7 @@ import { findValue } from './resource-form.js';
  * Whether the changes would remove an account's permission to manage resources. `stored` has the YAML documents of the
  * account and the roles, by id.
  */
-export function losesOwnRight(
+export function losesOwnPermission(
   account: string,
   stored: ReadonlyMap<string, string>,
   changes: readonly { readonly id: string; readonly after: string }[],
@@ -14,9 +14,9 @@ export function losesOwnRight(
   return mayManage(account, stored) && !mayManage(account, changed);
 }
 
-function mayManage(account: string, texts: ReadonlyMap<string, string>): boolean {
+function mayManage(account: string, documents: ReadonlyMap<string, string>): boolean {
   const read = (id: string, field: string): readonly unknown[] =>
-    toItems(fieldOf(findValue(texts.get(id) ?? ''), field));
+    toItems(fieldOf(findValue(documents.get(id) ?? ''), field));
   const own = `account/${account}`;
   return [own, ...read(own, 'roles').map((role) => `role/${String(role)}`)].some((id) =>
     read(id, 'manage').some((area) => area === '*' || area === 'resources'),

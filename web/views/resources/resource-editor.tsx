@@ -8,16 +8,16 @@ import { address } from '../../data/addresses.js';
 import { get, messageOf, post, useApi } from '../../data/api.js';
 import type { EditorProps } from '../../forms/code-editor.js';
 import type { FormSchema } from '../../forms/form-schema.js';
-import { fieldOf, isBlank, isFields, listFields, valueToText, withTypedTexts } from '../../forms/form-values.js';
+import { fieldOf, isBlank, isFields, listFields, valueToText, withStringsAsWritten } from '../../forms/form-values.js';
 import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
-import { pathToKey, placeFaults, renameInYaml } from '../../forms/yaml-places.js';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../forms/yaml-places.js';
 import { Card, Notice, Show, Text } from '../../ui/basics.js';
 import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
 import { ConnectionTest } from '../bridges/connection-test.js';
-import { textOfKind } from './kind-texts.js';
-import { losesOwnRight } from './own-right.js';
+import { describeKind } from './kind-texts.js';
+import { losesOwnPermission } from './own-right.js';
 import { tailorSchema, withTenant } from './resource-form.js';
 
 interface ResourceEditorProps {
@@ -50,8 +50,8 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
     if (applied !== undefined) onApplied(applied);
   };
   return (
-    <Card title={id || `New ${kind}`} note={textOfKind(kind).about}>
-      <OtherChange before={began} after={origin} isGone={isGone === true} />
+    <Card title={id || `New ${kind}`} note={describeKind(kind).about}>
+      <ConcurrentChange before={began} after={origin} isGone={isGone === true} />
       <div class="form-and-text">
         <fieldset disabled={!mayChange} aria-label="Form">
           <Form {...{ text, setText, read, schema }} faults={check.faults} />
@@ -65,20 +65,20 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
           text={text}
           began={{ id, text: began }}
           onDone={finish}
-          findWarning={(changes) => warnOfOwnRight(session, changes)}
+          findWarning={(changes) => warnOfOwnPermission(session, changes)}
         />
       )}
     </Card>
   );
 }
 
-async function warnOfOwnRight({ user }: SessionInfo, changes: readonly ResourceDifference[]): Promise<string> {
+async function warnOfOwnPermission({ user }: SessionInfo, changes: readonly ResourceDifference[]): Promise<string> {
   const { account } = readLoginName(user);
   const own = `account/${account}`;
   if (!changes.some(({ id }) => id === own || id.startsWith('role/'))) return '';
   const pages = await Promise.all([own, 'role'].map((filter) => get(address('resources', { filter, limit: 1000 }))));
   const stored = new Map(pages.flatMap(({ rows }) => rows.map(({ id, text }) => [id, text] as const)));
-  return losesOwnRight(account, stored, changes)
+  return losesOwnPermission(account, stored, changes)
     ? 'This removes the permission to manage resources from your own account. You cannot undo it yourself.'
     : '';
 }
@@ -93,7 +93,7 @@ function TextPane({ check, ...props }: Pick<EditorProps, 'text' | 'schema' | 'on
           {props.text.includes('!hidden') && ' Hidden secrets stay as they are.'}
         </p>
         <Editor {...props} label="Text of the resource" faults={check.faults} />
-        <Faults {...check} />
+        <ErrorList {...check} />
       </div>
     </div>
   );
@@ -123,28 +123,28 @@ interface Check {
 const checkPauseMs = 600;
 
 /** Has a node validate the document whenever the user pauses typing. */
-function useCheck(isWanted: boolean, text: string): Check {
+function useCheck(isEnabled: boolean, text: string): Check {
   const [check, setCheck] = useState<Check>({ faults: [] });
   useEffect(() => {
-    if (!isWanted) return setCheck({ faults: [] });
+    if (!isEnabled) return setCheck({ faults: [] });
     let isNewest = true;
-    const ask = async (): Promise<void> => {
+    const runCheck = async (): Promise<void> => {
       const found = await post('resources/check', { text }).then(
-        (faults): Check => ({ faults }),
+        (errors): Check => ({ faults: errors }),
         (error: unknown): Check => ({ faults: [], error: `The text could not be checked: ${messageOf(error)}` }),
       );
       if (isNewest) setCheck(found);
     };
-    const timer = setTimeout(() => void ask(), checkPauseMs);
+    const timer = setTimeout(() => void runCheck(), checkPauseMs);
     return () => {
       isNewest = false;
       clearTimeout(timer);
     };
-  }, [isWanted, text]);
+  }, [isEnabled, text]);
   return check;
 }
 
-function Faults({ faults, error }: Check): VNode {
+function ErrorList({ faults, error }: Check): VNode {
   return (
     <div aria-live="polite">
       <Notice tone="warn" text={error} />
@@ -161,7 +161,7 @@ function Faults({ faults, error }: Check): VNode {
 }
 
 /** Warns if somebody else has changed or deleted the resource since the user began editing. */
-function OtherChange({ before, after, isGone }: { before: string; after: string; isGone: boolean }): VNode | null {
+function ConcurrentChange({ before, after, isGone }: { before: string; after: string; isGone: boolean }): VNode | null {
   if (isGone) return <Notice tone="warn" text="Somebody has deleted this resource. Applying makes it again." />;
   if (before === after) return null;
   return (
@@ -186,7 +186,7 @@ interface FormProps {
 function Form({ text, setText, read, schema, faults }: FormProps): VNode {
   const isLoading = useDeclaredKinds() === undefined;
   const [refusal, setRefusal] = useState('');
-  const placed = useMemo(() => placeFaults(text, faults), [faults]);
+  const placed = useMemo(() => mapErrorsToFields(text, faults), [faults]);
   // Two edits can happen before the next render, for example when a click also commits the input of a name.
   const newest = useRef(text);
   newest.current = text;
@@ -215,7 +215,7 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       <SchemaForm
         showsUnknown
         schema={schema}
-        value={withTypedTexts(schema, read.value, 'value' in typed ? typed.value : undefined)}
+        value={withStringsAsWritten(schema, read.value, 'value' in typed ? typed.value : undefined)}
         onChange={(path, next) => edit((old) => setInYaml(old, path, next, findLater(path)))}
         onRename={(path, name) => edit((old) => renameInYaml(old, path, name))}
         findFault={(path) => placed.get(pathToKey(path))}

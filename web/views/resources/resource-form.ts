@@ -26,7 +26,7 @@ export function withTenant(id: string, text: string): string {
 }
 
 /** Information about the cluster and the user, with which a form's schema is adapted. */
-export interface FormFacts {
+export interface FormContext {
   /** Ids of the resources that fields can refer to. */
   readonly ids: readonly string[];
   readonly isTenant: boolean;
@@ -42,7 +42,7 @@ export function listNames(ids: readonly string[], kind: string, value: unknown):
  * Adapts a schema to the user and the document: it marks the fields that a tenant cannot use as deprecated, and
  * suggests existing tenants, products and roles.
  */
-export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTenant }: FormFacts): FormSchema {
+export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTenant }: FormContext): FormSchema {
   const schema = chooseVariant(declared, value);
   const properties = Object.entries(schema.properties ?? {}).flatMap(([name, field]): [string, FormSchema][] => {
     if (isTenant && (name === 'nodes' || name === 'tenant')) return [[name, { ...field, deprecated: true }]];

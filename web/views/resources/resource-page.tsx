@@ -10,7 +10,7 @@ import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
-import { sortKinds, textOfKind } from './kind-texts.js';
+import { sortKinds, describeKind } from './kind-texts.js';
 import { DataLosses } from '../../ui/data-losses.js';
 
 const ResourceEditor = lazy(async () => (await import('./resource-editor.js')).ResourceEditor);
@@ -43,7 +43,7 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
   const kinds = sortKinds(session.tenant === undefined ? declared.kinds : declared.tenantKinds);
   if (kinds.includes(kind) || (kind === 'other' && session.tenant === undefined)) {
     const owner = /^[\w-]+$/.test(tenant) ? `tenant: '${tenant}'\n` : '';
-    const stored = kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${owner}${textOfKind(kind).begin ?? ''}`;
+    const stored = kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${owner}${describeKind(kind).begin ?? ''}`;
     const shown = kind === 'other' ? 'resource' : kind;
     return <ResourceEditor key={stored} id="" kind={shown} stored={stored} session={session} onApplied={showApplied} />;
   }
@@ -54,8 +54,8 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
         {kinds.map((one) => (
           <li key={one}>
             <a href={one === 'rule' && mayCompose ? linkTo('rules', { new: 1 }) : linkTo('resources', { new: one })}>
-              {textOfKind(one).title}
-              <span class="muted">{textOfKind(one).about}</span>
+              {describeKind(one).title}
+              <span class="muted">{describeKind(one).about}</span>
             </a>
           </li>
         ))}
@@ -80,7 +80,7 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
   return (
     <>
       {parameter('applied') !== '' && <Applied id={id} kind={kind} session={session} />}
-      <Troubles id={id} />
+      <NodeErrors id={id} />
       <Show of={loaded}>
         {({ rows }) => {
           const stored = rows.find((row) => row.id === id)?.text;
@@ -102,7 +102,7 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
 }
 
 function Applied({ id, kind, session }: { id: string; kind: string; session: SessionInfo }): VNode {
-  const [label, view] = textOfKind(kind).next ?? [];
+  const [label, view] = describeKind(kind).next ?? [];
   const query = kind === 'product' ? { product: id.slice(kind.length + 1), new: 1 } : {};
   const areas = view === 'devices' ? session.manage : session.view;
   return (
@@ -116,7 +116,7 @@ function Applied({ id, kind, session }: { id: string; kind: string; session: Ses
 }
 
 /** Shows the errors that nodes report for a resource. A valid document can still fail to start. */
-function Troubles({ id }: { id: string }): VNode {
+function NodeErrors({ id }: { id: string }): VNode {
   const reports = useApi(address('resources/status', { revision: 0 })).data ?? [];
   const lines = reports.flatMap(({ node, resources }) =>
     resources.flatMap((one) => (one.id === id && one.reason !== undefined ? [`On ${node}: ${one.reason}`] : [])),

@@ -28,7 +28,7 @@ export function countOpen({ devices }: RolloutStatus): number {
 }
 
 /** A stacked bar with a caption. The bar is hidden from screen readers, because it only repeats `text`. */
-export function Shares({
+export function StackedBar({
   parts,
   total,
   text,
@@ -53,7 +53,7 @@ export function Shares({
 export function Progress({ of }: { of: RolloutStatus }): VNode {
   const { done, failed } = of.devices;
   return (
-    <Shares
+    <StackedBar
       parts={[
         ['good', done],
         ['bad', failed],

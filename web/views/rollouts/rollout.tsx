@@ -8,7 +8,7 @@ import { linkTo, linkWith, parameter } from '../../data/place.js';
 import { Card, Figures, Link, Losses, Notice, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
-import { countOpen, Progress, Shares, StateBadge } from './rollout-progress.js';
+import { countOpen, Progress, StackedBar, StateBadge } from './rollout-progress.js';
 
 interface RolloutProps {
   readonly status: RolloutStatus;
@@ -61,7 +61,7 @@ export function Rollout(props: RolloutProps): VNode {
 }
 
 function Controls({ status: { name, state, devices }, session }: RolloutProps): VNode {
-  const maySteer = session.manage.includes('devices') && state !== 'cancelled';
+  const mayControl = session.manage.includes('devices') && state !== 'cancelled';
   const mayEdit = session.manage.includes('resources');
   const remove = async (): Promise<void> => {
     await post('resources/delete', { ids: [`rollout/${name}`] });
@@ -69,14 +69,14 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
   };
   return (
     <>
-      {maySteer && state === 'running' && (
+      {mayControl && state === 'running' && (
         <Action
           label="Pause"
           question={`No more orders of ${name} are sent. Devices that have one continue.`}
           run={() => post('rollouts/pause', { name })}
         />
       )}
-      {maySteer && state !== 'running' && (
+      {mayControl && state !== 'running' && (
         <Action
           label="Resume"
           question={
@@ -85,14 +85,14 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
           run={() => post('rollouts/resume', { name })}
         />
       )}
-      {maySteer && devices.failed > 0 && (
+      {mayControl && devices.failed > 0 && (
         <Action
           label="Retry the failed"
           question={`All failed devices of ${name} wait for a new order. This does not end a pause or a halt.`}
           run={() => post('rollouts/retry', { name })}
         />
       )}
-      {maySteer && state !== 'done' && (
+      {mayControl && state !== 'done' && (
         <Action
           label="Cancel the rollout"
           isDangerous
@@ -139,7 +139,7 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
               const open = number === wave ? Math.min(ordered, countOpen(status)) : 0;
               const text = `${numberToText(ordered - open)} of ${numberToText(size)} ended${open === 0 ? '' : `, ${numberToText(open)} open`}`;
               return (
-                <Shares
+                <StackedBar
                   parts={[
                     ['ended', ordered - open],
                     ['info', open],

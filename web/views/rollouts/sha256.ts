@@ -3,7 +3,7 @@ const primes = Array.from({ length: 310 }, (_, index) => index + 2).filter((one,
   all.every((other) => other >= one || one % other !== 0),
 );
 const toFraction = (root: number): number => Math.floor((root % 1) * 2 ** 32);
-const constants = Int32Array.from(primes, (prime) => toFraction(Math.cbrt(prime)));
+const roundConstants = Int32Array.from(primes, (prime) => toFraction(Math.cbrt(prime)));
 
 function rotate(word: number, by: number): number {
   return (word >>> by) | (word << (32 - by));
@@ -28,8 +28,8 @@ export class Sha256 {
     all.set(bytes, this.#rest.length);
     const [view, end] = [new DataView(all.buffer), all.length - (all.length % 64)];
     for (let start = 0; start < end; start += 64) {
-      this.#spread(view, start);
-      this.#mix();
+      this.#expandBlock(view, start);
+      this.#compress();
     }
     this.#rest = all.slice(end);
   }
@@ -43,7 +43,7 @@ export class Sha256 {
     return Array.from(this.#state, (word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
   }
 
-  #spread(view: DataView, start: number): void {
+  #expandBlock(view: DataView, start: number): void {
     const words = this.#words;
     for (let at = 0; at < 16; at += 1) words[at] = view.getInt32(start + 4 * at);
     for (let at = 16; at < 64; at += 1) {
@@ -55,7 +55,7 @@ export class Sha256 {
     }
   }
 
-  #mix(): void {
+  #compress(): void {
     const words = this.#words;
     const state = this.#state;
     // The variable names are those of FIPS 180-4.
@@ -65,7 +65,7 @@ export class Sha256 {
         (h +
           (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) +
           ((e & f) ^ (~e & g)) +
-          (constants[at] ?? 0) +
+          (roundConstants[at] ?? 0) +
           (words[at] ?? 0)) |
         0;
       const second = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));

@@ -1,7 +1,7 @@
 import { bytesToBase64 } from '../../../src/base/base64.js';
 import { Sha256 } from './sha256.js';
 
-interface Named {
+interface UploadRef {
   readonly name: string;
   readonly upload: string;
 }
@@ -14,9 +14,9 @@ export interface UploadCalls {
     sha256: string;
     resume: true;
   }): Promise<{ upload: string; offset: number }>;
-  write(input: Named & { offset: number; base64: string }): Promise<unknown>;
-  finish(input: Named & { size: number; sha256: string }): Promise<unknown>;
-  abort(input: Named): Promise<unknown>;
+  write(input: UploadRef & { offset: number; base64: string }): Promise<unknown>;
+  finish(input: UploadRef & { size: number; sha256: string }): Promise<unknown>;
+  abort(input: UploadRef): Promise<unknown>;
 }
 
 export interface UploadProgress {
@@ -24,7 +24,7 @@ export interface UploadProgress {
   readonly bytes: number;
 }
 
-export interface UploadWish {
+export interface UploadOptions {
   readonly name: string;
   readonly file: Pick<Blob, 'size' | 'slice'>;
   /** The SHA-256 that the file must have. Empty to skip the check. */
@@ -38,7 +38,7 @@ export interface UploadWish {
  * Size of one uploaded chunk: the largest multiple of the file store's record size that fits into one request as
  * Base64.
  */
-const partBytes = 512 * 1024;
+const chunkBytes = 512 * 1024;
 
 /**
  * Uploads a file in chunks. After a failure the cluster retains the chunks for an hour, and the next upload with the
@@ -46,13 +46,13 @@ const partBytes = 512 * 1024;
  */
 export async function uploadFile(
   calls: UploadCalls,
-  { name, file, expected, signal, onProgress }: UploadWish,
+  { name, file, expected, signal, onProgress }: UploadOptions,
 ): Promise<void> {
   const { size } = file;
   const read = async (offset: number): Promise<Uint8Array> =>
-    new Uint8Array(await file.slice(offset, offset + partBytes).arrayBuffer());
+    new Uint8Array(await file.slice(offset, offset + chunkBytes).arrayBuffer());
   const hash = new Sha256();
-  for (let offset = 0; offset < size; offset += partBytes) {
+  for (let offset = 0; offset < size; offset += chunkBytes) {
     onProgress({ step: 'Reading', bytes: offset });
     hash.add(await read(offset));
     if (signal.aborted) return;
@@ -62,7 +62,7 @@ export async function uploadFile(
     throw new Error(`The file has the SHA-256 ${sha256}, and not the one that you expect. Nothing was sent.`);
   }
   const { upload, offset: stored } = await calls.begin({ name, size, sha256, resume: true });
-  for (let offset = stored; offset < size && !signal.aborted; offset += partBytes) {
+  for (let offset = stored; offset < size && !signal.aborted; offset += chunkBytes) {
     onProgress({ step: 'Sending', bytes: offset });
     await calls.write({ name, upload, offset, base64: bytesToBase64(await read(offset)) });
   }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { useComposing } from './composing.js';
+import { useComposer } from './composing.js';
 import { ConditionField } from './condition-field.js';
 import {
   type Choice,
@@ -11,16 +11,16 @@ import {
   OtherFields,
   Select,
   TextField,
-  TextsField,
+  StringListField,
   toChoices,
   ValueField,
 } from './inputs.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 import { ValuesField } from './stage-forms.js';
 
 /** Props of an action's form. `of` is the field that names the action, such as `http`. */
 export interface ActionProps {
-  readonly of: Spot;
+  readonly of: YamlCursor;
 }
 
 /** Form of the `to` action. */
@@ -40,7 +40,7 @@ export function FilterForm({ of }: ActionProps): VNode {
 
 /** Form of the `command` action. It offers the commands and inputs of the product's model. */
 export function CommandForm({ of }: ActionProps): VNode {
-  const { products } = useComposing();
+  const { products } = useComposer();
   const [product, name, input] = [of.field('product'), of.field('name'), of.field('input')];
   const commands = commandsOf(products.find((one) => one.name === product.text));
   const model = commands.find((one) => one.name === name.text)?.input;
@@ -113,22 +113,22 @@ function commandsOf(
 }
 
 /** For each channel of `notify`, the fields that are specific to it. */
-const wayFields: Readonly<Record<string, readonly string[]>> = {
+const channelFields: Readonly<Record<string, readonly string[]>> = {
   receiver: ['receiver'],
   webhook: ['webhook', 'body', 'headers', 'timeout', 'tls'],
   mail: ['mail', 'subject', 'timeout', 'tls'],
 };
 
-function chooseWay(of: Spot, way: string): void {
-  of.field(way).set(way === 'mail' ? { server: '', from: '', to: '' } : '');
-  for (const name of new Set(Object.values(wayFields).flat())) {
-    if (wayFields[way]?.includes(name) !== true) of.field(name).set(undefined);
+function chooseChannel(of: YamlCursor, channel: string): void {
+  of.field(channel).set(channel === 'mail' ? { server: '', from: '', to: '' } : '');
+  for (const name of new Set(Object.values(channelFields).flat())) {
+    if (channelFields[channel]?.includes(name) !== true) of.field(name).set(undefined);
   }
 }
 
 /** Form of the `notify` action. */
 export function NotifyForm({ of }: ActionProps): VNode {
-  const { offers, receivers } = useComposing();
+  const { offers, receivers } = useComposer();
   const [receiver, mail, webhook, text] = [
     of.field('receiver'),
     of.field('mail'),
@@ -140,9 +140,9 @@ export function NotifyForm({ of }: ActionProps): VNode {
     <>
       <Select
         label="Send by"
-        value={['receiver', 'mail'].find((way) => of.field(way).isGiven) ?? 'webhook'}
+        value={['receiver', 'mail'].find((channel) => of.field(channel).isGiven) ?? 'webhook'}
         choices={Object.entries({ receiver: 'Receiver', webhook: 'Webhook', mail: 'Mail' })}
-        onInput={(way) => chooseWay(of, way)}
+        onInput={(channel) => chooseChannel(of, channel)}
       />
       {receiver.isGiven && <TextField label="Receiver" of={receiver} suggestions={receivers} isKept />}
       <TextField label="At most once in" of={of.field('every')} hint="No limit" />
@@ -162,7 +162,7 @@ export function NotifyForm({ of }: ActionProps): VNode {
           <TextField label="User" of={mail.field('user')} />
           <TextField label="Password" of={mail.field('password')} hint="${RULE_MAIL_PASSWORD}" isCode />
           <TextField label="Sender" of={mail.field('from')} isKept />
-          <TextsField label="To" of={mail.field('to')} hint="ann@example.com" />
+          <StringListField label="To" of={mail.field('to')} hint="ann@example.com" />
           <TextField label="Subject" of={of.field('subject')} hint="The message" isWide />
           <OtherFields of={mail} known={['server', 'user', 'password', 'from', 'to']} />
         </>
@@ -239,7 +239,7 @@ export function SetForm({ of }: ActionProps): VNode {
 
 /** Form of the `stream` and `bridge` actions. Entering a topic expands the short form, a plain name, to a map. */
 export function QueueForm({ of }: ActionProps): VNode {
-  const { streams, bridges } = useComposing();
+  const { streams, bridges } = useComposer();
   const isStream = /^stream$/i.test(String(of.path.at(-1)));
   const topic = of.field('topic');
   return (

@@ -11,10 +11,10 @@ import {
   QueueForm,
   SetForm,
 } from './action-forms.js';
-import type { Composing } from './composing.js';
+import type { ComposerState } from './composing.js';
 import { firstCondition } from './condition-field.js';
-import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, usualKeyOf } from './sources.js';
-import type { Spot } from './spot.js';
+import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, defaultKeyOf } from './sources.js';
+import type { YamlCursor } from './spot.js';
 
 /** Describes how the composer shows and creates one kind of action. */
 export interface ActionKind {
@@ -25,22 +25,22 @@ export interface ActionKind {
   readonly isGroup?: true;
   readonly Form?: (props: ActionProps) => VNode;
   /** Returns the initial value of a new action. */
-  readonly create: (composing: Composing) => unknown;
-  readonly describe?: (of: Spot, composing: Composing) => string;
+  readonly create: (composer: ComposerState) => unknown;
+  readonly describe?: (of: YamlCursor, composer: ComposerState) => string;
 }
 
-const texts =
+const describeFields =
   (...names: string[]) =>
-  (of: Spot): string =>
+  (of: YamlCursor): string =>
     names
       .map((name) => of.field(name).text)
       .filter(Boolean)
       .join(' · ');
 
-const hasDevice = (rule: Spot): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
+const hasDevice = (rule: YamlCursor): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
 
 /** Actions that are also allowed at the top level of a rule, where they run in parallel. */
-export const topKinds: readonly ActionKind[] = [
+export const topLevelKinds: readonly ActionKind[] = [
   {
     name: 'notify',
     title: 'Notify people',
@@ -49,7 +49,7 @@ export const topKinds: readonly ActionKind[] = [
       webhook: '',
       text: rule.field('alarm').isGiven ? 'The alarm {alarm.rule} of {alarm.key} is {alarm.change}.' : '',
     }),
-    describe: texts('receiver', 'text'),
+    describe: describeFields('receiver', 'text'),
   },
   {
     name: 'command',
@@ -63,7 +63,7 @@ export const topKinds: readonly ActionKind[] = [
         name: '',
       };
     },
-    describe: texts('name', 'product', 'device', 'input'),
+    describe: describeFields('name', 'product', 'device', 'input'),
   },
   {
     name: 'to',
@@ -76,7 +76,7 @@ export const topKinds: readonly ActionKind[] = [
     title: 'Send an HTTP request',
     Form: HttpForm,
     create: () => ({ url: '' }),
-    describe: texts('method', 'url'),
+    describe: describeFields('method', 'url'),
   },
   { name: 'bridge', title: 'Send to a bridge', Form: QueueForm, create: ({ bridges }) => bridges[0] ?? '' },
   { name: 'stream', title: 'Append to a stream', Form: QueueForm, create: ({ streams }) => streams[0] ?? '' },
@@ -85,7 +85,7 @@ export const topKinds: readonly ActionKind[] = [
     title: 'Call a service',
     Form: CallForm,
     create: () => ({ service: '', method: '' }),
-    describe: texts('service', 'method'),
+    describe: describeFields('service', 'method'),
   },
   {
     name: 'set',
@@ -93,15 +93,15 @@ export const topKinds: readonly ActionKind[] = [
     Form: SetForm,
     create: ({ rule }) => ({
       map: '',
-      key: rule.field('total').isGiven ? 'key' : (usualKeyOf(rule.field('from').value) ?? 'topic'),
+      key: rule.field('total').isGiven ? 'key' : (defaultKeyOf(rule.field('from').value) ?? 'topic'),
     }),
-    describe: texts('map', 'key'),
+    describe: describeFields('map', 'key'),
   },
 ];
 
 /** All kinds that a list of steps can contain. */
 export const actionKinds: readonly ActionKind[] = [
-  ...topKinds,
+  ...topLevelKinds,
   { name: 'delay', title: 'Wait', Form: DelayForm, create: () => '5s' },
   {
     name: 'where',

@@ -5,13 +5,13 @@ import { address } from '../../data/addresses.js';
 import { messageOf, useApi } from '../../data/api.js';
 import { readTypedYaml } from '../../forms/yaml-edit.js';
 import { Notice } from '../../ui/basics.js';
-import { topKinds } from './action-kinds.js';
-import { type Composing, ComposingContext, type PlacedFault, useComposing } from './composing.js';
+import { topLevelKinds } from './action-kinds.js';
+import { type ComposerState, ComposerContext, type PlacedError, useComposer } from './composing.js';
 import { OtherFields, RemoveButton, TextField } from './inputs.js';
-import { keepGuard } from './rule-guard.js';
+import { updateGuard } from './rule-guard.js';
 import { SourceCard, sourceFields } from './source-card.js';
 import { findOffers } from './sources.js';
-import { type ChangeText, Spot } from './spot.js';
+import { type ChangeText, YamlCursor } from './spot.js';
 import { StageItem, stageKinds } from './stage-cards.js';
 import { StepCard } from './step-card.js';
 import type { Tally } from './step-counts.js';
@@ -25,14 +25,14 @@ interface ComposerProps {
    */
   readonly running: { readonly text: string; readonly tally: Tally } | undefined;
   readonly isNew: boolean;
-  readonly faults: readonly PlacedFault[];
+  readonly faults: readonly PlacedError[];
   readonly session: SessionInfo;
 }
 
 const shownFields = [
   ...sourceFields,
   ...stageKinds.flatMap(({ fields }) => fields),
-  ...topKinds.map(({ name }) => name),
+  ...topLevelKinds.map(({ name }) => name),
   ...'kind name steps parallel escalate onFailure'.split(' '),
 ];
 
@@ -52,13 +52,13 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
   const stored = useMemo(() => readTypedYaml(running?.text ?? ''), [running?.text]);
   const names = useNames(session);
   useLayoutEffect(() => box.current?.querySelector<HTMLElement>(`[data-focus="${notice.focus}"]`)?.focus(), [notice]);
-  const rule = new Spot('value' in read ? read.value : undefined, change);
+  const rule = new YamlCursor('value' in read ? read.value : undefined, change);
   if (!rule.isMap) {
     const why = 'error' in read ? read.error : 'The text is not a map of fields.';
     return <Notice tone="warn" text={`The steps show when the text is one rule. ${why}`} />;
   }
-  const offersOf = (phase: keyof Composing['offers']) => findOffers(rule, names.products, phase);
-  const composing: Composing = {
+  const offersOf = (phase: keyof ComposerState['offers']) => findOffers(rule, names.products, phase);
+  const composer: ComposerState = {
     ...names,
     rule,
     faults,
@@ -69,7 +69,7 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
     announce: (words, focus) => setNotice({ text: words, focus }),
   };
   return (
-    <ComposingContext.Provider value={composing}>
+    <ComposerContext.Provider value={composer}>
       <div ref={box} class="composer">
         <Notice text={error || names.error} />
         {isNew && <TextField label="Name of the rule" of={rule.field('name')} hint="too-hot" isKept />}
@@ -93,12 +93,12 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
           {notice.text}
         </p>
       </div>
-    </ComposingContext.Provider>
+    </ComposerContext.Provider>
   );
 }
 
 /**
- * Returns the function that applies an edit to the latest text and updates the guard (see `keepGuard`), and the error
+ * Returns the function that applies an edit to the latest text and updates the guard (see `updateGuard`), and the error
  * of a failed edit.
  */
 function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
@@ -107,7 +107,7 @@ function useChange(text: string, onInput: (text: string) => void): { change: Cha
   newest.current = text;
   const change: ChangeText = (edit) => {
     try {
-      newest.current = keepGuard(newest.current, edit(newest.current));
+      newest.current = updateGuard(newest.current, edit(newest.current));
       onInput(newest.current);
     } catch (error) {
       setFailure({ text: newest.current, error: messageOf(error) });
@@ -121,7 +121,7 @@ function useNames({
   view,
   modules,
   tenant,
-}: SessionInfo): Pick<Composing, 'products' | 'streams' | 'bridges' | 'receivers'> & { error: string | undefined } {
+}: SessionInfo): Pick<ComposerState, 'products' | 'streams' | 'bridges' | 'receivers'> & { error: string | undefined } {
   const mayRead = (area: 'devices' | 'streams' | 'bridges'): boolean => view.includes(area) && modules.includes(area);
   const products = useApi(mayRead('devices') ? address('products') : undefined, 0);
   const streams = useApi(mayRead('streams') ? address('streams') : undefined, 0);
@@ -138,8 +138,8 @@ function useNames({
 }
 
 function Actions(): VNode {
-  const { rule } = useComposing();
-  const hasActions = ['steps', 'parallel', ...topKinds.map(({ name }) => name)].some(
+  const { rule } = useComposer();
+  const hasActions = ['steps', 'parallel', ...topLevelKinds.map(({ name }) => name)].some(
     (name) => rule.field(name).isGiven,
   );
   const hasAlarm = rule.field('alarm').isGiven;
@@ -175,9 +175,9 @@ function Actions(): VNode {
 
 /** Shows the top-level actions of a rule. They have no order, unless the user moves them into `steps`. */
 function TopActions(): VNode | null {
-  const composing = useComposing();
-  const { rule, setOpen, announce } = composing;
-  const given = topKinds.filter(({ name }) => rule.field(name).isGiven);
+  const composer = useComposer();
+  const { rule, setOpen, announce } = composer;
+  const given = topLevelKinds.filter(({ name }) => rule.field(name).isGiven);
   if (given.length === 0) return null;
   const steps = rule.field('steps');
   // The cluster matches a hidden secret to its stored value by position, so an action with a secret cannot be moved.
@@ -205,9 +205,9 @@ function TopActions(): VNode | null {
                 id={name}
                 title={title}
                 tone="good"
-                summary={describe?.(of, composing) ?? of.text}
+                summary={describe?.(of, composer) ?? of.text}
                 fields={[of]}
-                counts={findActionCounts(name, of, composing)}
+                counts={findActionCounts(name, of, composer)}
                 tools={<RemoveButton what={title} run={remove} />}
               >
                 {Form !== undefined && <Form of={of} />}

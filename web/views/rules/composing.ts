@@ -3,18 +3,18 @@ import { useContext } from 'preact/hooks';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { Path } from '../../forms/yaml-edit.js';
 import type { Offers, Phase } from './sources.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 import type { Tally } from './step-counts.js';
 
 /** A validation error from a node, with the path of the field that it refers to. */
-export interface PlacedFault {
+export interface PlacedError {
   readonly path: Path;
   readonly text: string;
 }
 
 /** State that all cards of the composer share. */
-export interface Composing {
-  readonly rule: Spot;
+export interface ComposerState {
+  readonly rule: YamlCursor;
   /** The parsed running version of the rule, and its live counts. */
   readonly running: { readonly value: unknown; readonly tally: Tally } | undefined;
   readonly products: readonly ProductModel[];
@@ -23,7 +23,7 @@ export interface Composing {
   readonly receivers: readonly string[];
   /** Values that expressions can read in each phase, for use as suggestions. */
   readonly offers: Readonly<Record<Phase, Offers>>;
-  readonly faults: readonly PlacedFault[];
+  readonly faults: readonly PlacedError[];
   /** Id of the card whose form is open. */
   readonly open: string;
   readonly setOpen: (id: string) => void;
@@ -33,11 +33,11 @@ export interface Composing {
   readonly announce: (text: string, focus: string) => void;
 }
 
-export const ComposingContext = createContext<Composing | undefined>(undefined);
+export const ComposerContext = createContext<ComposerState | undefined>(undefined);
 
 /** Returns the composer's state. Throws if it is called outside of the composer. */
-export function useComposing(): Composing {
-  const composing = useContext(ComposingContext);
-  if (composing === undefined) throw new Error('A step of a rule is drawn outside of the composer.');
-  return composing;
+export function useComposer(): ComposerState {
+  const composer = useContext(ComposerContext);
+  if (composer === undefined) throw new Error('A step of a rule is drawn outside of the composer.');
+  return composer;
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { useComposing } from './composing.js';
+import { useComposer } from './composing.js';
 import {
   type Clause,
   comparisons,
@@ -10,13 +10,13 @@ import {
   createClause,
   findCondition,
 } from './conditions.js';
-import { type Choice, Input, KeptField, LiteralInput, RemoveButton, Select } from './inputs.js';
+import { type Choice, Input, ReadOnlyField, LiteralInput, RemoveButton, Select } from './inputs.js';
 import type { Offers, Phase } from './sources.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 
 interface ConditionProps {
   readonly label: string;
-  readonly of: Spot;
+  readonly of: YamlCursor;
   readonly phase: Phase;
   /** Message that describes the default behaviour without a condition. If undefined, the condition is required. */
   readonly usual?: string;
@@ -43,23 +43,23 @@ export function firstCondition(offers: Offers, hasChecks = false): string {
 
 /** Edits a condition, either as rows of property, comparison and value, or as a free-form expression. */
 export function ConditionField({ part, isGuarded = false, ...props }: ConditionProps): VNode {
-  if (!props.of.isPlain) return <KeptField label={props.label} of={props.of} />;
+  if (!props.of.isPlain) return <ReadOnlyField label={props.label} of={props.of} />;
   return <PlainCondition {...props} part={part ?? props.of} isGuarded={isGuarded} />;
 }
 
 type PlainProps = ConditionProps & Required<Pick<ConditionProps, 'part' | 'isGuarded'>>;
 
 function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): VNode {
-  const offers = useComposing().offers[phase];
-  const [wantsExpression, setWish] = useState(false);
+  const offers = useComposer().offers[phase];
+  const [prefersExpression, setPrefersExpression] = useState(false);
   const simple = findCondition(part.text);
-  const condition = wantsExpression ? undefined : simple;
+  const condition = prefersExpression ? undefined : simple;
   const set = (text: string): void => part.set(text === '' && usual !== undefined ? undefined : text);
   const change = (parts: Partial<Condition>): void =>
     set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }, !isGuarded));
   const clauses = condition?.clauses ?? [];
   const type = (text: string): void => {
-    setWish(true);
+    setPrefersExpression(true);
     set(text);
   };
   return (
@@ -100,8 +100,8 @@ function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): V
           <button onClick={() => change({ clauses: [...clauses, firstClause(offers)] })}>Add comparison</button>
         )}
         {simple !== undefined && (
-          <button class="quiet" onClick={() => setWish(!wantsExpression)}>
-            {wantsExpression ? 'Use comparisons' : 'Write an expression'}
+          <button class="quiet" onClick={() => setPrefersExpression(!prefersExpression)}>
+            {prefersExpression ? 'Use comparisons' : 'Write an expression'}
           </button>
         )}
       </div>

@@ -48,7 +48,7 @@ const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
  * Returns the presence checks that must pass before a field of the event can be read, one for each level of its path.
  * Empty if the expression is not such a field.
  */
-export function checksOf(expression: string): string[] {
+export function presenceChecksOf(expression: string): string[] {
   let parent = /^value(?:\.(?:properties|data)(?=[.[]))?/.exec(expression)?.[0] ?? '';
   const steps = expression.slice(parent.length).match(step) ?? [];
   if (parent === '' || parent + steps.join('') !== expression) return [];
@@ -71,7 +71,7 @@ function skipChecks(text: string): string {
   for (let found = check.exec(rest); found !== null; found = check.exec(rest)) {
     rest = rest.slice(found[0].length);
     const { field: name = '', comparison } = matchClause(rest)?.groups ?? {};
-    if (comparison !== 'has' && [...checksOf(name), rest].join(' && ') === text) return rest;
+    if (comparison !== 'has' && [...presenceChecksOf(name), rest].join(' && ') === text) return rest;
   }
   return text;
 }
@@ -108,7 +108,9 @@ export function findCondition(expression: string): Condition | undefined {
  */
 export function conditionToText({ join, clauses }: Condition, hasChecks = false): string {
   const toText = (clause: Clause): string =>
-    [...(hasChecks && clause.comparison !== 'has' ? checksOf(clause.field) : []), clauseToText(clause)].join(' && ');
+    [...(hasChecks && clause.comparison !== 'has' ? presenceChecksOf(clause.field) : []), clauseToText(clause)].join(
+      ' && ',
+    );
   return clauses.map(toText).join(` ${join} `);
 }
 

@@ -15,38 +15,42 @@ import { useStop } from '../devices/bulk-work.js';
 import { runToCharts } from './run-charts.js';
 
 /** The result of a dry run, with the rule text and device filter that produced it. */
-interface Tried {
+interface CompletedRun {
   readonly run: PastRun;
   readonly text: string;
   readonly only: { readonly devices?: readonly string[] };
 }
 
 /** Request timeout. It is longer than the time that a node allows for a run. */
-const answerMs = 70_000;
+const requestTimeoutMs = 70_000;
 const shownMax = 300;
 
 /**
  * Dry-runs a rule's text over the history, and compares it with the stored rule. Leaving the page aborts the run.
  * Renders nothing without the permission to view devices.
  */
-export function HistoryTrial({ text, session }: { text: string; session: SessionInfo }): VNode | null {
-  const [tried, setTried] = useState<Tried>();
+export function HistoryDryRun({ text, session }: { text: string; session: SessionInfo }): VNode | null {
+  const [completed, setCompleted] = useState<CompletedRun>();
   const { isBusy, error, start } = useWork();
   const { signal } = useStop();
   if (!canRead(session, 'devices')) return null;
-  const ask = async ({ from = '', to = '', device = '' }: FormValues): Promise<void> => {
-    setTried(undefined);
+  const runOverHistory = async ({ from = '', to = '', device = '' }: FormValues): Promise<void> => {
+    setCompleted(undefined);
     const only = device.trim() === '' ? {} : { devices: [device.trim()] };
     const { timeZone: zone } = new Intl.DateTimeFormat().resolvedOptions();
     const input = { text, from: from.trim(), zone, ...only, ...(to.trim() !== '' && { to: to.trim() }) };
-    const result = await post('rules/try-history', input, AbortSignal.any([signal, AbortSignal.timeout(answerMs)]));
-    setTried({ run: resultToRun(result), text, only });
+    const result = await post(
+      'rules/try-history',
+      input,
+      AbortSignal.any([signal, AbortSignal.timeout(requestTimeoutMs)]),
+    );
+    setCompleted({ run: resultToRun(result), text, only });
   };
-  const isOld = tried !== undefined && tried.text !== text;
+  const isOld = completed !== undefined && completed.text !== text;
   return (
     <>
       <Card title="What would it have done?" note="Runs the text above over the history. Nothing is sent.">
-        <form class="filter" onSubmit={onSubmit((values) => start(() => ask(values)))}>
+        <form class="filter" onSubmit={onSubmit((values) => start(() => runOverHistory(values)))}>
           <Field name="from" label="Since" initial="30d" hint="30d or 2026-01-31" isRequired />
           <Field name="to" label="Until" hint="Now" />
           <Field name="device" label="Only this device" hint="product/id" />
@@ -57,12 +61,12 @@ export function HistoryTrial({ text, session }: { text: string; session: Session
         <Notice text={error} />
         <Notice tone="info" text={isBusy ? 'A node reads the history. That can take a minute.' : ''} />
         <Notice tone="warn" text={isOld ? 'The text has changed since this run.' : ''} />
-        {tried !== undefined && <Summary run={tried.run} />}
-        {tried !== undefined && !isOld && tried.run.points > 0 && session.manage.includes('devices') && (
-          <Fill {...tried} />
+        {completed !== undefined && <Summary run={completed.run} />}
+        {completed !== undefined && !isOld && completed.run.points > 0 && session.manage.includes('devices') && (
+          <Backfill {...completed} />
         )}
       </Card>
-      {tried !== undefined && <Details run={tried.run} text={tried.text} session={session} />}
+      {completed !== undefined && <Details run={completed.run} text={completed.text} session={session} />}
     </>
   );
 }
@@ -105,11 +109,11 @@ function Summary({ run }: { run: PastRun }): VNode {
  * A button that backfills the history with the readings that the rule derives. It uses the run's absolute times,
  * because a relative range such as `30d` has moved since.
  */
-function Fill({ run: { rule, fromMs, toMs }, text, only }: Tried): VNode {
+function Backfill({ run: { rule, fromMs, toMs }, text, only }: CompletedRun): VNode {
   const [filled, setFilled] = useState<PastRun>();
   const fill = async (): Promise<void> => {
     const input = { text, rule, from: fromMs, to: toMs, ...only };
-    setFilled(resultToRun(await post('rules/fill', input, AbortSignal.timeout(answerMs))));
+    setFilled(resultToRun(await post('rules/fill', input, AbortSignal.timeout(requestTimeoutMs))));
   };
   const lines = filled && [`Stored readings: ${numberToText(filled.points)}.`, describeCut(filled), ...filled.notes];
   return (

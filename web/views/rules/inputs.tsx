@@ -4,10 +4,10 @@ import type { ValueModel } from '../../../src/features/devices/api/product.js';
 import { toVisible } from '../../data/format.js';
 import { Code } from '../../ui/basics.js';
 import { unitOf } from '../devices/model-values.js';
-import { useComposing } from './composing.js';
+import { useComposer } from './composing.js';
 import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.js';
 import type { Phase } from './sources.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 
 /** A value and its label. */
 export type Choice = readonly [value: string, label: string];
@@ -86,7 +86,7 @@ export function toChoices(values: readonly string[]): Choice[] {
 }
 
 type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
-  readonly of: Spot;
+  readonly of: YamlCursor;
   /** If true, the field stays in the YAML when it is empty. */
   readonly isKept?: boolean | undefined;
   readonly isNumber?: boolean | undefined;
@@ -97,7 +97,7 @@ type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
  * the user retypes it.
  */
 export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
-  if (!of.isPlain) return <KeptField label={props.label} of={of} />;
+  if (!of.isPlain) return <ReadOnlyField label={props.label} of={of} />;
   return (
     <Input
       {...props}
@@ -111,19 +111,27 @@ export function TextField({ of, isKept = false, isNumber = false, ...props }: Te
 
 /** Edits an expression, and suggests the fields that are available in its phase. */
 export function ExpressionField({ phase, ...props }: TextProps & { phase: Phase }): VNode {
-  const suggestions = useComposing().offers[phase].list.map(({ expression }) => expression);
+  const suggestions = useComposer().offers[phase].list.map(({ expression }) => expression);
   return <TextField isCode isNumber suggestions={suggestions} {...props} />;
 }
 
 /** Edits a field with a fixed set of values. The first choice is the default, and is omitted from the YAML. */
-export function ChoiceField({ label, of, choices }: { label: string; of: Spot; choices: readonly Choice[] }): VNode {
-  const usual = choices[0]?.[0] ?? '';
-  const set = (value: string): void => of.set(value === usual ? undefined : toScalar(value));
-  return <Select label={label} value={of.text || usual} choices={choices} onInput={set} />;
+export function ChoiceField({
+  label,
+  of,
+  choices,
+}: {
+  label: string;
+  of: YamlCursor;
+  choices: readonly Choice[];
+}): VNode {
+  const defaultValue = choices[0]?.[0] ?? '';
+  const set = (value: string): void => of.set(value === defaultValue ? undefined : toScalar(value));
+  return <Select label={label} value={of.text || defaultValue} choices={choices} onInput={set} />;
 }
 
 /** Shows a value that no form can edit. It is preserved as it is. */
-export function KeptField({ label, of }: { label: string; of: Spot }): VNode {
+export function ReadOnlyField({ label, of }: { label: string; of: YamlCursor }): VNode {
   return (
     <p class="kept whole">
       <b>{toVisible(label)}</b> <Code of={of.text} /> <small>Kept as it is. Change it in the text.</small>
@@ -132,11 +140,11 @@ export function KeptField({ label, of }: { label: string; of: Spot }): VNode {
 }
 
 /** Shows the fields of a map that are not in `known`, read-only. */
-export function OtherFields({ of, known }: { of: Spot; known: readonly string[] }): VNode {
+export function OtherFields({ of, known }: { of: YamlCursor; known: readonly string[] }): VNode {
   return (
     <>
       {of.namesBeside(known).map((name) => (
-        <KeptField key={name} label={name} of={of.entry(name)} />
+        <ReadOnlyField key={name} label={name} of={of.entry(name)} />
       ))}
     </>
   );
@@ -167,15 +175,23 @@ export function LiteralInput({
 }
 
 /** Edits a value that an action sends, as either a constant or an expression. */
-export function ValueField({ label, of, model }: { label: string; of: Spot; model: ValueModel | undefined }): VNode {
-  const [wantsExpression, setWish] = useState(false);
-  const isExpression = wantsExpression || !of.isPlain || !isLiteral(of.text);
+export function ValueField({
+  label,
+  of,
+  model,
+}: {
+  label: string;
+  of: YamlCursor;
+  model: ValueModel | undefined;
+}): VNode {
+  const [prefersExpression, setPrefersExpression] = useState(false);
+  const isExpression = prefersExpression || !of.isPlain || !isLiteral(of.text);
   const change = (): void => {
     if (!isLiteral(of.text)) of.set(undefined);
-    setWish(!isExpression);
+    setPrefersExpression(!isExpression);
   };
   return (
-    <div class="line" onFocusIn={() => setWish(isExpression)}>
+    <div class="line" onFocusIn={() => setPrefersExpression(isExpression)}>
       {isExpression ? (
         <ExpressionField label={label} of={of} phase="action" />
       ) : (
@@ -197,10 +213,10 @@ interface EntriesProps {
   readonly label: string;
   /** Noun for one entry in the labels, such as `header`. */
   readonly noun: string;
-  readonly of: Spot;
+  readonly of: YamlCursor;
   /** Initial name and value of a new entry. */
   readonly added: readonly [string, unknown];
-  readonly children: (entry: Spot) => ComponentChildren;
+  readonly children: (entry: YamlCursor) => ComponentChildren;
 }
 
 /** Edits a map whose keys the user chooses. */
@@ -237,7 +253,7 @@ function NameInput({ name, rename }: { name: string; rename: (to: string) => voi
 }
 
 /** Edits a field that is either one string or a list of strings. */
-export function TextsField({ label, of, hint }: { label: string; of: Spot; hint: string }): VNode {
+export function StringListField({ label, of, hint }: { label: string; of: YamlCursor; hint: string }): VNode {
   const items = of.items.length === 0 ? [of] : of.items;
   return (
     <>

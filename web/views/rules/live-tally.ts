@@ -32,7 +32,7 @@ export function useLiveTally(name: string, version: string): LiveTally {
       const hasGap = added.some(({ kind }) => kind === 'omitted');
       setLive((old) => ({ ...old, tally: addToTally(old.tally, added), isPartial: old.isPartial === true || hasGap }));
     }, 250);
-    const again = (error: string, pauseMs: number): void => {
+    const retry = (error: string, pauseMs: number): void => {
       if (abort.signal.aborted) return;
       setLive({ tally: new Map(), error });
       setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), pauseMs);
@@ -42,8 +42,8 @@ export function useLiveTally(name: string, version: string): LiveTally {
       if (event === 'activity') fresh.push(JSON.parse(json));
       if (event === 'left-out') setLive((old) => ({ ...old, isPartial: true }));
     }).then(
-      () => again('', 1000),
-      (error: unknown) => again(messageOf(error), 5000),
+      () => retry('', 1000),
+      (error: unknown) => retry(messageOf(error), 5000),
     );
     return () => {
       abort.abort();

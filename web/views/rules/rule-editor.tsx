@@ -11,13 +11,13 @@ import { Card, Code, Notice } from '../../ui/basics.js';
 import { Apply, Editor, useDraft } from '../../ui/editor.js';
 import { withTenant } from '../resources/resource-form.js';
 import { Composer } from './composer.js';
-import type { PlacedFault } from './composing.js';
-import { HistoryTrial } from './history-trial.js';
+import type { PlacedError } from './composing.js';
+import { HistoryDryRun } from './history-trial.js';
 import { type LiveTally, useLiveTally } from './live-tally.js';
-import { askForMissing } from './rule-guard.js';
-import { RuleTrial } from './rule-trial.js';
+import { findMissingPrompt } from './rule-guard.js';
+import { RuleDryRun } from './rule-trial.js';
 import { sourceToPattern } from './sources.js';
-import { Spot } from './spot.js';
+import { YamlCursor } from './spot.js';
 
 interface RuleEditorProps {
   /** The rule to edit. Undefined for a new rule. */
@@ -38,8 +38,8 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
   const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, first, stored);
   const schema = useKindSchema('rule');
   // Nodes neither validate a tenant's text nor dry-run it on given events. A tenant sees the errors in the review.
-  const mayTry = session.tenant === undefined;
-  const { faults, placed, lines, error } = useCheck(mayTry && text !== first ? text : undefined);
+  const mayDryRun = session.tenant === undefined;
+  const { faults, placed, lines, error } = useCheck(mayDryRun && text !== first ? text : undefined);
   const live = useLiveTally(name, stored);
   const from = useMemo(() => findPatterns(text), [text]);
   const finish = (id?: string): void => {
@@ -87,8 +87,8 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
           )}
         </Card>
       </div>
-      <HistoryTrial text={text} session={session} />
-      {mayTry && <RuleTrial text={text} from={from ?? storedFrom} session={session} />}
+      <HistoryDryRun text={text} session={session} />
+      {mayDryRun && <RuleDryRun text={text} from={from ?? storedFrom} session={session} />}
     </>
   );
 }
@@ -101,7 +101,7 @@ function createText(product: string): string {
 function findPatterns(text: string): string[] | undefined {
   const read = readYaml(text);
   if ('error' in read) return undefined;
-  return new Spot(read.value, () => undefined).field('from').items.flatMap((item) => item.text || []);
+  return new YamlCursor(read.value, () => undefined).field('from').items.flatMap((item) => item.text || []);
 }
 
 function describeLive({ sinceMs, isPartial }: LiveTally): string {
@@ -110,46 +110,46 @@ function describeLive({ sinceMs, isPartial }: LiveTally): string {
   return `Choose a step to change it. The counts are live, since ${timeToText(sinceMs)}.${gap}`;
 }
 
-function faultToLines({ line, expected, found, example }: RuleCheck['faults'][number]): string {
+function errorToLines({ line, expected, found, example }: RuleCheck['faults'][number]): string {
   return `Line ${line}: expected ${expected}, found ${found}${example === undefined ? '' : `\nExample: ${example}`}`;
 }
 
 interface Checked {
   readonly faults: RuleCheck['faults'];
-  readonly placed: readonly PlacedFault[];
+  readonly placed: readonly PlacedError[];
   /** The errors as messages to show below the editor. */
   readonly lines: readonly string[];
   readonly error: string;
 }
 
-const noFaults: Checked = { faults: [], placed: [], lines: [], error: '' };
+const noErrors: Checked = { faults: [], placed: [], lines: [], error: '' };
 
-function placeFaults(text: string, faults: RuleCheck['faults']): Checked {
+function placeErrors(text: string, errors: RuleCheck['faults']): Checked {
   const read = readYaml(text);
-  if ('error' in read) return { ...noFaults, faults, lines: faults.map(faultToLines) };
-  const rule = new Spot(read.value, () => undefined);
-  const first = faults.slice(0, 20).map(({ line, column, expected, found }) => {
+  if ('error' in read) return { ...noErrors, faults: errors, lines: errors.map(errorToLines) };
+  const rule = new YamlCursor(read.value, () => undefined);
+  const first = errors.slice(0, 20).map(({ line, column, expected, found }) => {
     const path = pathInYaml(text, line, column);
-    const missing = askForMissing(rule, path);
+    const missing = findMissingPrompt(rule, path);
     return { path, missing, text: missing ?? `Expected ${expected}, found ${found}.` };
   });
-  const lines = faults.map((fault, index) => {
+  const lines = errors.map((error, index) => {
     const missing = first[index]?.missing;
-    return missing === undefined ? faultToLines(fault) : `Line ${fault.line}: ${missing}`;
+    return missing === undefined ? errorToLines(error) : `Line ${error.line}: ${missing}`;
   });
-  return { faults, placed: first, lines, error: '' };
+  return { faults: errors, placed: first, lines, error: '' };
 }
 
 /** Has a node validate the text whenever the user pauses typing. */
 function useCheck(text: string | undefined): Checked {
-  const [checked, setChecked] = useState(noFaults);
+  const [checked, setChecked] = useState(noErrors);
   useEffect(() => {
-    if (text === undefined) return setChecked(noFaults);
+    if (text === undefined) return setChecked(noErrors);
     let isNewest = true;
-    const take = ({ faults }: RuleCheck): Checked => placeFaults(text, faults);
+    const take = ({ faults }: RuleCheck): Checked => placeErrors(text, faults);
     const check = async (): Promise<void> => {
       const found = await post('rules/check', { text }).then(take, (cause: unknown) => ({
-        ...noFaults,
+        ...noErrors,
         error: messageOf(cause),
       }));
       if (isNewest) setChecked(found);

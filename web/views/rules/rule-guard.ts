@@ -6,15 +6,15 @@
  * shows only the rest of `where`.
  */
 import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
-import { checksOf, type Clause, conditionToText, findCondition } from './conditions.js';
-import { Spot } from './spot.js';
+import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.js';
+import { YamlCursor } from './spot.js';
 
 /** Returns the text `after` with its guard updated for the change from `before`. */
-export function keepGuard(before: string, after: string): string {
+export function updateGuard(before: string, after: string): string {
   let text = after;
-  const open = (one: string): Spot => {
+  const open = (one: string): YamlCursor => {
     const read = readTypedYaml(one);
-    return new Spot('value' in read ? read.value : undefined, (edit) => void (text = edit(text)));
+    return new YamlCursor('value' in read ? read.value : undefined, (edit) => void (text = edit(text)));
   };
   const [old, rule] = [open(before), open(after)];
   const where = rule.field('where');
@@ -28,19 +28,19 @@ export function keepGuard(before: string, after: string): string {
 }
 
 /** Returns the user's own part of `where`, without the guard. */
-export function ownCondition(rule: Spot): string {
+export function ownCondition(rule: YamlCursor): string {
   const { text } = rule.field('where');
   return findRest(text, guardOf(rule)) ?? text;
 }
 
 /** Whether `where` contains more than the guard. */
-export function hasOwnCondition(rule: Spot): boolean {
+export function hasOwnCondition(rule: YamlCursor): boolean {
   const where = rule.field('where');
   return where.isGiven && (where.text === '' || ownCondition(rule) !== '');
 }
 
 /** Sets the user's part of `where`, and preserves the guard if there is one. */
-export function setOwnCondition(rule: Spot, own: string | undefined): void {
+export function setOwnCondition(rule: YamlCursor, own: string | undefined): void {
   const [where, guard] = [rule.field('where'), guardOf(rule)];
   where.set(findRest(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
 }
@@ -49,12 +49,12 @@ export function setOwnCondition(rule: Spot, own: string | undefined): void {
  * Returns a prompt for what is still missing in the condition at `path`. Returns `undefined` if the condition is
  * complete, or is not a list of simple comparisons.
  */
-export function askForMissing(rule: Spot, path: Path): string | undefined {
+export function findMissingPrompt(rule: YamlCursor, path: Path): string | undefined {
   const isCondition = /^(?:where|having|raise|clear|if)$/.test(String(path.at(-1))) || path.at(-2) === 'severity';
-  const spot = path.reduce((outer, name) => outer.entry(name), rule);
-  if (!isCondition || typeof spot.value !== 'string') return undefined;
-  const clauses = findCondition(path.join() === 'where' ? ownCondition(rule) : spot.text)?.clauses;
-  if (spot.text === '') return 'Add a comparison.';
+  const cursor = path.reduce((outer, name) => outer.entry(name), rule);
+  if (!isCondition || typeof cursor.value !== 'string') return undefined;
+  const clauses = findCondition(path.join() === 'where' ? ownCondition(rule) : cursor.text)?.clauses;
+  if (cursor.text === '') return 'Add a comparison.';
   if (clauses?.some(({ field }) => field.endsWith('.')) === true) return 'Type the name of the property.';
   return clauses?.every(isComplete) === false ? 'Type the value to compare with.' : undefined;
 }
@@ -63,7 +63,7 @@ function isComplete({ field, comparison, literal }: Clause): boolean {
   return !field.endsWith('.') && (comparison === 'has' || !['', '-'].includes(literal));
 }
 
-function inputsOf(rule: Spot): { raise: string; aggregated: string[] } {
+function inputsOf(rule: YamlCursor): { raise: string; aggregated: string[] } {
   const aggregate = rule.field('aggregate');
   const entries = aggregate.names.map((name) => aggregate.entry(name));
   return {
@@ -72,11 +72,13 @@ function inputsOf(rule: Spot): { raise: string; aggregated: string[] } {
   };
 }
 
-function guardOf(rule: Spot): string {
+function guardOf(rule: YamlCursor): string {
   const { raise, aggregated } = inputsOf(rule);
   const { join, clauses = [] } = findCondition(raise) ?? {};
-  const ofWindow = aggregated.flatMap(checksOf);
-  const ofAlarm = new Set(clauses.flatMap(({ field, comparison }) => (comparison === 'has' ? [] : checksOf(field))));
+  const ofWindow = aggregated.flatMap(presenceChecksOf);
+  const ofAlarm = new Set(
+    clauses.flatMap(({ field, comparison }) => (comparison === 'has' ? [] : presenceChecksOf(field))),
+  );
   const complete = clauses.filter(isComplete);
   const isEither = join === '||' && ofAlarm.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
   // With `||`, one true comparison must raise the alarm even if the fields of the others are missing.

@@ -14,7 +14,7 @@ import { Table } from '../../ui/table.js';
 const shownMax = 300;
 
 /** Dry-runs a rule's text on events that are loaded from a stream, recorded from the bus, or typed by hand. */
-export function RuleTrial({
+export function RuleDryRun({
   text,
   from,
   session,
@@ -35,13 +35,13 @@ export function RuleTrial({
   const run = async (): Promise<void> => {
     setRecording(false);
     const events = linesToEvents(lines);
-    const tried = await post('rules/try', {
+    const response = await post('rules/try', {
       text,
       events,
       waitMs: Math.round(Number(waitSeconds) * 1000),
     });
-    if (tried.faults.length > 0) throw new Error('The rule has mistakes. They are listed below its text.');
-    setResult({ ...tried, text });
+    if (response.faults.length > 0) throw new Error('The rule has mistakes. They are listed below its text.');
+    setResult({ ...response, text });
   };
   const tools = (
     <>

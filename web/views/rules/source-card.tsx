@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useComposing } from './composing.js';
-import { type Choice, ExpressionField, Input, Select, TextField, TextsField } from './inputs.js';
-import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, usualKeyOf } from './sources.js';
+import { useComposer } from './composing.js';
+import { type Choice, ExpressionField, Input, Select, TextField, StringListField } from './inputs.js';
+import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, defaultKeyOf } from './sources.js';
 import { StepCard } from './step-card.js';
 import { countStage } from './step-counts.js';
 
@@ -13,7 +13,7 @@ const kinds: readonly Choice[] = [...Object.entries(deviceSources), ['topic', 'A
 
 /** The Source card, which selects the events or the schedule that trigger a rule. */
 export function SourceCard(): VNode {
-  const { rule, running } = useComposing();
+  const { rule, running } = useComposer();
   const [from, at] = [rule.field('from'), rule.field('at')];
   const source = findDeviceSource(from.value);
   const words = kinds.find(([kind]) => kind === source?.kind)?.[1];
@@ -33,20 +33,20 @@ export function SourceCard(): VNode {
 }
 
 function SourceForm(): VNode {
-  const { rule } = useComposing();
+  const { rule } = useComposer();
   const [from, at, each] = [rule.field('from'), rule.field('at'), rule.field('each')];
   // A `total` accepts only reports, and defines its own key and time.
   const hasTotal = rule.field('total').isGiven;
   const found = findDeviceSource(from.value);
-  const [wantsTopic, setWish] = useState(found === undefined);
-  const source = wantsTopic ? undefined : found;
+  const [prefersTopic, setPrefersTopic] = useState(found === undefined);
+  const source = prefersTopic ? undefined : found;
   const setSource = (parts: Partial<DeviceSource>): void => {
     const pattern = sourceToPattern({ kind: 'message/property/report', product: '', event: '', ...found, ...parts });
     from.set(pattern);
-    if (each.isGiven && each.value === usualKeyOf(from.value)) each.set(usualKeyOf(pattern));
+    if (each.isGiven && each.value === defaultKeyOf(from.value)) each.set(defaultKeyOf(pattern));
   };
   const choose = (kind: string): void => {
-    setWish(kind === 'topic');
+    setPrefersTopic(kind === 'topic');
     at.set(kind === 'at' ? '0 7 * * *' : undefined);
     if (kind === 'at') for (const name of ['from', 'each', 'time', 'late']) rule.field(name).set(undefined);
     else if (kind === 'topic') from.set(from.value ?? '');
@@ -73,7 +73,7 @@ function SourceForm(): VNode {
       {!at.isGiven && (
         <>
           {source === undefined ? (
-            <TextsField label="Topic pattern" of={from} hint="/orders/{order}/paid" />
+            <StringListField label="Topic pattern" of={from} hint="/orders/{order}/paid" />
           ) : (
             <DeviceInputs source={source} onInput={setSource} />
           )}
@@ -106,7 +106,7 @@ function DeviceInputs({
   source: DeviceSource;
   onInput: (parts: Partial<DeviceSource>) => void;
 }): VNode {
-  const { products } = useComposing();
+  const { products } = useComposer();
   const events = Object.entries(products.find(({ name }) => name === source.product)?.events ?? {});
   return (
     <>

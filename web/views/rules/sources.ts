@@ -2,7 +2,7 @@ import type { ProductModel, ValueModel } from '../../../src/features/devices/api
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { unitOf } from '../devices/model-values.js';
 import { comparisons, findCondition, literalToTyped } from './conditions.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 
 /** Labels of the kinds of device messages, keyed by topic suffix. */
 export const deviceSources = {
@@ -53,7 +53,7 @@ export function capturesOf(from: unknown): string[] {
 /**
  * Returns the patterns whose captures the steps can use. A `total` generates its own events, which have no captures.
  */
-export function eventPatternsOf(rule: Spot): unknown {
+export function eventPatternsOf(rule: YamlCursor): unknown {
   return rule.field('total').isGiven ? undefined : rule.field('from').value;
 }
 
@@ -61,7 +61,7 @@ export function eventPatternsOf(rule: Spot): unknown {
  * Returns the default key expression, which gives each device its own alarm or window. It joins the captures, because
  * an id is unique only within its product.
  */
-export function usualKeyOf(from: unknown): string | undefined {
+export function defaultKeyOf(from: unknown): string | undefined {
   const names = capturesOf(from).filter((name) => name !== 'event');
   return names.length === 0 ? undefined : names.join(' + "/" + ');
 }
@@ -92,7 +92,7 @@ const offersMax = 500;
 const text = { type: 'text' } as const;
 
 /** Returns the values that a rule can read in a phase, the most useful first. */
-export function findOffers(rule: Spot, products: readonly ProductModel[], phase: Phase): Offers {
+export function findOffers(rule: YamlCursor, products: readonly ProductModel[], phase: Phase): Offers {
   const total = rule.field('total');
   const { base, own } = total.isGiven ? findTotalFields(total) : findEventFields(rule.field('from'), products);
   const captures = capturesOf(eventPatternsOf(rule)).map((name) =>
@@ -107,12 +107,12 @@ export function findOffers(rule: Spot, products: readonly ProductModel[], phase:
   return { list, base: `${base}.`, hasModel: own.length > 0 };
 }
 
-function findTotalFields(total: Spot): { base: string; own: Offer[] } {
+function findTotalFields(total: YamlCursor): { base: string; own: Offer[] } {
   const models = total.field('properties').names.map((name) => [name, { type: 'number' }] as const);
   return { base: 'value.properties', own: fieldsToOffers('value.properties', '', Object.fromEntries(models)) };
 }
 
-function findEventFields(from: Spot, products: readonly ProductModel[]): { base: string; own: Offer[] } {
+function findEventFields(from: YamlCursor, products: readonly ProductModel[]): { base: string; own: Offer[] } {
   const [first = '', ...others] = from.items.map((item) => item.text);
   const [, product = '', end = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
   if (end === '') return { base: 'value', own: [] };
@@ -133,7 +133,7 @@ const alarmOffers = [
   toOffer('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: alarmSeverities }),
 ];
 
-function aggregatesOf(rule: Spot): Offer[] {
+function aggregatesOf(rule: YamlCursor): Offer[] {
   if (!rule.field('window').isGiven) return [];
   const aggregate = rule.field('aggregate');
   return (aggregate.isGiven ? aggregate.names : ['count']).map((name) => {

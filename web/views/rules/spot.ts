@@ -16,7 +16,7 @@ const ruleOrder =
  * A path into the YAML of a rule, with the value that it had at the last render. Methods such as `set` edit the text,
  * and do not update `value`: the next render creates new cursors.
  */
-export class Spot {
+export class YamlCursor {
   readonly path: Path;
   readonly value: unknown;
   readonly #change: ChangeText;
@@ -54,19 +54,19 @@ export class Spot {
   }
 
   /** The items of a list. As in the rule language, a single value counts as a list of one item. */
-  get items(): Spot[] {
+  get items(): YamlCursor[] {
     if (Array.isArray(this.value)) return this.value.map((_, index) => this.entry(index));
     return (this.value ?? null) === null ? [] : [this];
   }
 
   /** Returns a field that the rule language defines, in any spelling that a node accepts. */
-  field(name: string): Spot {
+  field(name: string): YamlCursor {
     return this.entry(this.names.find((given) => toFieldName(given) === toFieldName(name)) ?? name);
   }
 
   /** Returns a list item, or a field with a user-chosen name, which must match exactly. */
-  entry(name: string | number): Spot {
-    return new Spot(valueAt(this.value, [name]), this.#change, [...this.path, name]);
+  entry(name: string | number): YamlCursor {
+    return new YamlCursor(valueAt(this.value, [name]), this.#change, [...this.path, name]);
   }
 
   /** Returns the field names that are not in `known`, ignoring differences in spelling. */

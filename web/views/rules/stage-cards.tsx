@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { valueAt } from '../../forms/yaml-edit.js';
-import { type Composing, useComposing } from './composing.js';
+import { type ComposerState, useComposer } from './composing.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { RemoveButton } from './inputs.js';
 import { hasOwnCondition, ownCondition, setOwnCondition } from './rule-guard.js';
-import { conditionToWords, eventPatternsOf, usualKeyOf } from './sources.js';
-import { Spot, valueToLine } from './spot.js';
+import { conditionToWords, eventPatternsOf, defaultKeyOf } from './sources.js';
+import { YamlCursor, valueToLine } from './spot.js';
 import { AlarmForm, firstAggregate, OutputForm, TotalForm, WindowForm } from './stage-forms.js';
 import { StepCard } from './step-card.js';
 import { countAction, countStage, type Sample, type StepCounts } from './step-counts.js';
-import { addWindow, leaveWindow, readsLastEvent } from './window-alarm.js';
+import { addWindow, detachAlarmFromWindow, readsLastEvent } from './window-alarm.js';
 
 interface StageKind {
   readonly id: 'total' | 'where' | 'window' | 'alarm' | 'output';
@@ -20,8 +20,8 @@ interface StageKind {
   readonly hasState?: true;
   readonly Form: () => VNode;
   /** Sets the initial fields of a new stage. If undefined, the stage can be added only in the YAML. */
-  readonly create?: (composing: Composing) => void;
-  readonly describe: (composing: Composing) => string;
+  readonly create?: (composer: ComposerState) => void;
+  readonly describe: (composer: ComposerState) => string;
 }
 
 /** The stages between the source and the actions, in the order in which a node runs them. */
@@ -90,12 +90,12 @@ export const stageKinds: readonly StageKind[] = [
 ];
 
 function WhereForm(): VNode {
-  const { rule } = useComposing();
+  const { rule } = useComposer();
   const part = { text: ownCondition(rule), set: (text: string | undefined) => setOwnCondition(rule, text) };
   return <ConditionField label="Continue only if" of={rule.field('where')} part={part} phase="event" />;
 }
 
-function describeWindow(window: Spot): string {
+function describeWindow(window: YamlCursor): string {
   const text = (name: string): string => window.field(name).text;
   return joinWords([
     window.isMap ? text('size') : window.text,
@@ -106,7 +106,7 @@ function describeWindow(window: Spot): string {
   ]);
 }
 
-function describeAlarm({ rule, offers }: Composing): string {
+function describeAlarm({ rule, offers }: ComposerState): string {
   const alarm = rule.field('alarm');
   const text = (name: string): string => alarm.field(name).text;
   return joinWords([
@@ -126,19 +126,19 @@ const aboutLastEvent =
 
 /** The card of a stage or, if the rule does not have the stage, the button that adds it. */
 export function StageItem({ kind }: { kind: StageKind }): VNode | null {
-  const composing = useComposing();
-  const { rule, open, setOpen, announce } = composing;
+  const composer = useComposer();
+  const { rule, open, setOpen, announce } = composer;
   const { id, title, tone, Form } = kind;
   const fields = kind.fields.map((name) => rule.field(name));
   const noun = title.toLowerCase();
   const add = (): void => {
-    if (kind.hasState && !rule.field('each').isGiven) rule.field('each').set(usualKeyOf(eventPatternsOf(rule)));
-    kind.create?.(composing);
+    if (kind.hasState && !rule.field('each').isGiven) rule.field('each').set(defaultKeyOf(eventPatternsOf(rule)));
+    kind.create?.(composer);
     setOpen(id);
     announce(`The ${noun} is added.`, id);
   };
   const remove = (): void => {
-    if (id === 'window') leaveWindow(rule);
+    if (id === 'window') detachAlarmFromWindow(rule);
     if (id === 'where') setOwnCondition(rule, undefined);
     else for (const field of fields) field.set(undefined);
     setOpen('');
@@ -158,8 +158,8 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
     <li>
       <StepCard
         {...{ id, title, tone, fields }}
-        summary={kind.describe(composing)}
-        counts={findCounts(kind, composing)}
+        summary={kind.describe(composer)}
+        counts={findCounts(kind, composer)}
         tools={<RemoveButton what={noun} run={remove} />}
         below={id === 'alarm' && readsLastEvent(rule) && <p class="step-fault">{aboutLastEvent}</p>}
       >
@@ -174,10 +174,10 @@ function toChange(sample: Sample): Sample {
 }
 
 /** Returns the live counts of a stage, if the running version of the rule also has that stage. */
-function findCounts({ id, fields }: StageKind, { running }: Composing): StepCounts | undefined {
+function findCounts({ id, fields }: StageKind, { running }: ComposerState): StepCounts | undefined {
   if (running === undefined || id === 'total') return undefined;
   const { value, tally } = running;
-  const rule = new Spot(value, () => undefined);
+  const rule = new YamlCursor(value, () => undefined);
   if (!fields.some((name) => rule.field(name).isGiven)) return undefined;
   const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
   // Even without an explicit `to`, that step publishes each change of the alarm, so its samples show the changes.

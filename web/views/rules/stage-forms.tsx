@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { useComposing } from './composing.js';
+import { useComposer } from './composing.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { isNumeric } from './conditions.js';
 import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
 import { hasOwnCondition } from './rule-guard.js';
 import type { Offers } from './sources.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 
 const times = ['30s', '1m', '5m', '15m', '1h', '1d'];
 
@@ -25,7 +25,7 @@ export function firstAggregate({ list }: Offers): readonly [string, unknown] {
 
 /** Form of the `total` stage: what it computes, and over which devices. */
 export function TotalForm(): VNode {
-  const total = useComposing().rule.field('total');
+  const total = useComposer().rule.field('total');
   return (
     <>
       <TextField label="One total for each value of the label" of={total.field('byLabel')} hint="One for all devices" />
@@ -41,7 +41,7 @@ export function TotalForm(): VNode {
 
 const totalKinds = Object.entries({ sum: 'Sum', avg: 'Average', min: 'Minimum', max: 'Maximum', count: 'Count' });
 
-function TotalInputs({ of }: { of: Spot }): VNode {
+function TotalInputs({ of }: { of: YamlCursor }): VNode {
   const [kind = 'sum'] = of.names;
   const path = of.entry(kind);
   return (
@@ -54,7 +54,7 @@ function TotalInputs({ of }: { of: Spot }): VNode {
 
 /** Form of the `window` stage: when a window ends, and what it computes. */
 export function WindowForm(): VNode {
-  const { rule, offers } = useComposing();
+  const { rule, offers } = useComposer();
   const window = rule.field('window');
   const kind = window.isMap ? (['size', 'count'].find((name) => window.field(name).isGiven) ?? 'idle') : 'size';
   /** Input for a field next to `size`. Typing in it expands the short form of `window`, a plain duration, to a map. */
@@ -112,8 +112,8 @@ const functions: readonly Choice[] = Object.entries({
   count: 'How often it is true',
 });
 
-function AggregateInputs({ of }: { of: Spot }): VNode {
-  const { list, hasModel } = useComposing().offers.event;
+function AggregateInputs({ of }: { of: YamlCursor }): VNode {
+  const { list, hasModel } = useComposer().offers.event;
   const kind = of.names[0] ?? 'events';
   const input = of.entry(kind);
   const choose = (one: string): void =>
@@ -144,7 +144,7 @@ const alarmKinds: readonly Choice[] = [
 
 /** Form of the `alarm` stage: what raises and clears the alarm. */
 export function AlarmForm(): VNode {
-  const { rule, offers } = useComposing();
+  const { rule, offers } = useComposer();
   const alarm = rule.field('alarm');
   const kind = ['silent', 'times'].find((name) => alarm.field(name).isGiven) ?? 'raise';
   const choose = (one: string): void => {
@@ -193,8 +193,8 @@ export function AlarmForm(): VNode {
   );
 }
 
-function SeverityInputs({ of }: { of: Spot }): VNode {
-  const { offers } = useComposing();
+function SeverityInputs({ of }: { of: YamlCursor }): VNode {
+  const { offers } = useComposer();
   return (
     <>
       <Select
@@ -218,8 +218,8 @@ function SeverityInputs({ of }: { of: Spot }): VNode {
 }
 
 /** Edits a map of expressions that an action sends. */
-export function ValuesField({ label, of }: { label: string; of: Spot }): VNode {
-  const [first] = useComposing().offers.action.list;
+export function ValuesField({ label, of }: { label: string; of: YamlCursor }): VNode {
+  const [first] = useComposer().offers.action.list;
   const name = /\w+$/.exec(first?.expression ?? '')?.[0] ?? 'field';
   return (
     <Entries label={label} noun="field" of={of} added={[name, first?.expression ?? 'value']}>
@@ -230,7 +230,7 @@ export function ValuesField({ label, of }: { label: string; of: Spot }): VNode {
 
 /** Form of the output stage: the value that the actions receive (`select`), and how often (`every`). */
 export function OutputForm(): VNode {
-  const { rule } = useComposing();
+  const { rule } = useComposer();
   const every = rule.field('every');
   return (
     <>

@@ -2,8 +2,8 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { numberToText, timeToText } from '../../data/format.js';
 import { Badge, Code, Text, Value } from '../../ui/basics.js';
-import { useComposing } from './composing.js';
-import type { Spot } from './spot.js';
+import { useComposer } from './composing.js';
+import type { YamlCursor } from './spot.js';
 import type { Sample, StepCounts } from './step-counts.js';
 
 interface StepCardProps {
@@ -12,7 +12,7 @@ interface StepCardProps {
   readonly tone: 'info' | 'warn' | 'bad' | 'good';
   readonly summary: string;
   /** The fields whose validation errors this card shows. */
-  readonly fields: readonly Spot[];
+  readonly fields: readonly YamlCursor[];
   readonly counts?: StepCounts | undefined;
   readonly tools?: ComponentChildren;
   /** If set, the card's header is a drag handle. */
@@ -38,7 +38,7 @@ export function StepCard({
   below,
   children,
 }: StepCardProps): VNode {
-  const { open, setOpen, faults } = useComposing();
+  const { open, setOpen, faults } = useComposer();
   const isOpen = open === id;
   const own = faults.filter(({ path }) =>
     fields.some(
@@ -93,12 +93,12 @@ function Counts({ figures, samples }: StepCounts): VNode {
 
 /** Lists samples. The list is frozen while it has the pointer or the focus, so that the user can read it. */
 function Samples({ samples }: { samples: readonly Sample[] }): VNode {
-  const [held, hold] = useState<readonly Sample[]>();
+  const [frozen, setFrozen] = useState<readonly Sample[]>();
   if (samples.length === 0) return <p class="muted">Nothing has come here yet.</p>;
-  const [stop, go] = [() => hold(held ?? samples), () => hold(undefined)];
+  const [freeze, unfreeze] = [() => setFrozen(frozen ?? samples), () => setFrozen(undefined)];
   return (
-    <ul aria-label="Samples" onPointerEnter={stop} onPointerLeave={go} onFocusIn={stop} onFocusOut={go}>
-      {(held ?? samples).map(({ atMs, outcome, topic, value, why }, index) => (
+    <ul aria-label="Samples" onPointerEnter={freeze} onPointerLeave={unfreeze} onFocusIn={freeze} onFocusOut={unfreeze}>
+      {(frozen ?? samples).map(({ atMs, outcome, topic, value, why }, index) => (
         <li key={index}>
           <div class="row">
             <span class="muted">{timeToText(atMs)}</span>

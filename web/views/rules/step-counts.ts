@@ -49,12 +49,12 @@ export function addToTally(tally: Tally, entries: readonly RuleActivity[]): Tall
   return next;
 }
 
-type Words = Readonly<Record<string, readonly string[]>>;
+type OutcomesByLabel = Readonly<Record<string, readonly string[]>>;
 
 const passed = ['out', 'held', 'late', 'throttled'];
 const outputs = ['out', 'fired'];
 /** For each stage, the labels of its counts, and the event outcomes that each count includes. */
-const stageWords = {
+const stageOutcomes = {
   from: { received: [...passed, 'filtered', 'failed'], failed: ['failed'] },
   at: { fired: outputs },
   where: { passed, stopped: ['filtered'] },
@@ -62,33 +62,33 @@ const stageWords = {
   windowOfAlarm: { collected: ['held', 'out'], late: ['late'] },
   alarm: { announced: outputs },
   output: { passed: outputs, 'held back': ['throttled'] },
-} satisfies Record<string, Words>;
+} satisfies Record<string, OutcomesByLabel>;
 
 /**
  * A stage of a rule that precedes its actions. `windowOfAlarm` is a window that feeds an alarm, and has no outputs of
  * its own.
  */
-export type Stage = keyof typeof stageWords;
+export type Stage = keyof typeof stageOutcomes;
 
 /** Derives the counts of a stage from the outcomes of the events. */
 export function countStage(tally: Tally, stage: Stage): StepCounts {
-  return countWords(tally, '', stageWords[stage]);
+  return countOutcomes(tally, '', stageOutcomes[stage]);
 }
 
 /** Returns the counts of the action with the given id, such as `steps.2`. */
 export function countAction(tally: Tally, id: string): StepCounts {
-  return countWords(tally, id, { done: ['done'], skipped: ['skipped'], retried: ['retried'], failed: ['failed'] });
+  return countOutcomes(tally, id, { done: ['done'], skipped: ['skipped'], retried: ['retried'], failed: ['failed'] });
 }
 
 /** Sums the outcomes for each label. Counts of zero are omitted, except for the first label. */
-function countWords(tally: Tally, step: string, words: Words): StepCounts {
+function countOutcomes(tally: Tally, step: string, outcomesByLabel: OutcomesByLabel): StepCounts {
   const find = (outcomes: Iterable<string>): Counted[] =>
     [...outcomes].flatMap((one) => tally.get(`${step} ${one}`) ?? []);
   return {
-    figures: Object.entries(words)
+    figures: Object.entries(outcomesByLabel)
       .map(([word, outcomes]) => [word, find(outcomes).reduce((sum, { count }) => sum + count, 0)] as const)
       .filter(([, count], index) => index === 0 || count > 0),
-    samples: find(new Set(Object.values(words).flat()))
+    samples: find(new Set(Object.values(outcomesByLabel).flat()))
       .flatMap(({ samples }) => samples)
       .toSorted((left, right) => right.atMs - left.atMs),
   };

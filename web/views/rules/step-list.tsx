@@ -2,11 +2,11 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { valueAt } from '../../forms/yaml-edit.js';
 import { type ActionKind, actionKinds } from './action-kinds.js';
-import { type Composing, useComposing } from './composing.js';
+import { type ComposerState, useComposer } from './composing.js';
 import { ConditionField } from './condition-field.js';
 import { ChoiceField, ExpressionField, OtherFields, RemoveButton, TextField } from './inputs.js';
 import { conditionToWords } from './sources.js';
-import type { Spot } from './spot.js';
+import type { YamlCursor } from './spot.js';
 import { ValuesField } from './stage-forms.js';
 import { StepCard } from './step-card.js';
 import { countAction, type StepCounts } from './step-counts.js';
@@ -14,7 +14,7 @@ import { countAction, type StepCounts } from './step-counts.js';
 interface StepListProps {
   /** Id of the list in the notation that nodes use, such as `steps.2.else`. */
   readonly id: string;
-  readonly of: Spot;
+  readonly of: YamlCursor;
   readonly label: string;
   /** Label of the button that adds a step. */
   readonly add: string;
@@ -24,8 +24,8 @@ interface StepListProps {
 
 /** An editable list of steps, which can be added, removed, and reordered by buttons or by dragging. */
 export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
-  const composing = useComposing();
-  const { open, setOpen, announce } = composing;
+  const composer = useComposer();
+  const { open, setOpen, announce } = composer;
   const dragged = useRef<number | undefined>(undefined);
   const { items } = of;
   if (items.length === 0 && !isOffered) return null;
@@ -46,7 +46,7 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
     announce('The step is removed.', `${id} add`);
   };
   const append = ({ name, title, create }: ActionKind): void => {
-    of.append({ ...(id === 'escalate' && { after: `${15 * (items.length + 1)}m` }), [name]: create(composing) });
+    of.append({ ...(id === 'escalate' && { after: `${15 * (items.length + 1)}m` }), [name]: create(composer) });
     setOpen(idOf(items.length));
     announce(`${title} is added.`, idOf(items.length));
   };
@@ -131,7 +131,7 @@ const stepFields = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailu
 
 interface ListedProps {
   readonly id: string;
-  readonly of: Spot;
+  readonly of: YamlCursor;
   readonly number: number;
   readonly onDragStart: () => void;
   /** The buttons in the card's header. */
@@ -139,11 +139,11 @@ interface ListedProps {
 }
 
 function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNode {
-  const composing = useComposing();
-  const kind = actionKinds.find(({ name }) => of.field(name).isGiven) ?? toOwnKind(of);
+  const composer = useComposer();
+  const kind = actionKinds.find(({ name }) => of.field(name).isGiven) ?? toCustomKind(of);
   const { name, title, Form, isGroup = false } = kind;
   const action = of.field(name);
-  const isOpen = composing.open === id;
+  const isOpen = composer.open === id;
   const lists = (
     <>
       {isGroup && (
@@ -176,9 +176,9 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
       onDragStart={onDragStart}
       title={`${number}. ${title}`}
       tone={name === 'where' || name === 'delay' ? 'warn' : 'good'}
-      summary={describeStep(of, kind, composing)}
+      summary={describeStep(of, kind, composer)}
       fields={[of]}
-      counts={isGroup ? undefined : findActionCounts(id, of, composing)}
+      counts={isGroup ? undefined : findActionCounts(id, of, composer)}
       tools={children}
       below={lists}
     >
@@ -194,23 +194,23 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
  * Returns the kind of a step that is not built in: a custom step of the application, or one with only `name` and
  * `select`.
  */
-function toOwnKind(step: Spot): ActionKind {
+function toCustomKind(step: YamlCursor): ActionKind {
   const [name] = step.namesBeside(stepFields);
   return { name: name ?? 'select', title: name ?? 'Compute a value', create: () => undefined };
 }
 
-function describeStep(step: Spot, { name, describe }: ActionKind, composing: Composing): string {
+function describeStep(step: YamlCursor, { name, describe }: ActionKind, composer: ComposerState): string {
   const [condition, after, items] = [step.field('if').text, step.field('after').text, step.field('forEach').text];
   const parts = [
     after && `After ${after}`,
     items && `For each of ${items}`,
-    condition && `If ${conditionToWords(condition, composing.offers.action)}`,
-    describe?.(step.field(name), composing) ?? step.field(name).text,
+    condition && `If ${conditionToWords(condition, composer.offers.action)}`,
+    describe?.(step.field(name), composer) ?? step.field(name).text,
   ];
   return parts.filter(Boolean).join(' · ');
 }
 
-function StepOptions({ of }: { of: Spot }): VNode {
+function StepOptions({ of }: { of: YamlCursor }): VNode {
   const [isUsed] = useState(['name', 'forEach', 'select', 'retry', 'optional'].some((name) => of.field(name).isGiven));
   const retry = of.field('retry');
   return (
@@ -242,7 +242,7 @@ function StepOptions({ of }: { of: Spot }): VNode {
  * Returns the live counts of an action. A step that was edited or moved has none, because the counts at its position
  * belong to a different step.
  */
-export function findActionCounts(id: string, of: Spot, { running }: Composing): StepCounts | undefined {
+export function findActionCounts(id: string, of: YamlCursor, { running }: ComposerState): StepCounts | undefined {
   const isRunning =
     running !== undefined && JSON.stringify(valueAt(running.value, of.path)) === JSON.stringify(of.value);
   return isRunning ? countAction(running.tally, id) : undefined;

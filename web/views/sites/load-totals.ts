@@ -5,12 +5,12 @@ import { address } from '../../data/addresses.js';
 import { get, messageOf } from '../../data/api.js';
 import { joinLines, type Lines, type Span } from '../../ui/chart-lines.js';
 import { titleOf } from '../devices/model-values.js';
-import { answerToSeries, chartsMax, describeProperty, findHistory, type Series } from '../history/history-series.js';
+import { resultToSeries, chartsMax, describeProperty, findHistory, type Series } from '../history/history-series.js';
 import { choosePeriod, findSpan, type TimeRange } from '../history/time-range.js';
 import { type ChartKind, listSums, toChartKind } from './total-kinds.js';
 
 /** Parameters for loading the totals of a site. */
-export interface TotalsWish extends TimeRange {
+export interface TotalsRequest extends TimeRange {
   readonly label: string;
   /** Products of the site's devices. */
   readonly used: readonly string[];
@@ -54,11 +54,11 @@ const lineNames = { mean: 'Mean', min: 'Minimum', max: 'Maximum', sumOfLast: 'Su
  * Queries the history separately for each product, because a property name can have different units in different
  * products. An error becomes a note, so that one product cannot break the others.
  */
-export async function loadTotals(wish: TotalsWish, products: readonly ProductModel[]): Promise<Totals> {
-  const { label, used, totalDevice } = wish;
+export async function loadTotals(request: TotalsRequest, products: readonly ProductModel[]): Promise<Totals> {
+  const { label, used, totalDevice } = request;
   const histories = await get(address('readings/histories'));
   const nowMs = Date.now();
-  const span = findSpan(wish, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
+  const span = findSpan(request, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
   const sources = used.slice(0, productsMax).map((product): Source => ({
     title: titleOf(
       product,
@@ -83,7 +83,7 @@ export async function loadTotals(wish: TotalsWish, products: readonly ProductMod
       totals.push(
         ...(await readSource(
           source,
-          { ...wish, periods: choosePeriods(span, nowMs - history.keepMs) },
+          { ...request, periods: choosePeriods(span, nowMs - history.keepMs) },
           products,
           notes,
         )),
@@ -112,33 +112,33 @@ function round(value: number): number {
 
 async function readSource(
   { title, device, devices }: Source,
-  { from, to, periods, kind: wanted }: TotalsWish & { readonly periods: Readonly<Record<ChartKind, string>> },
+  { from, to, periods, kind: requestedKind }: TotalsRequest & { readonly periods: Readonly<Record<ChartKind, string>> },
   products: readonly ProductModel[],
   notes: Set<string>,
 ): Promise<readonly Total[]> {
-  const ask = async (aggregate: readonly HistoryAggregate[], more: object): Promise<readonly Series[]> => {
-    const answer = await get(address('readings/query', { ...devices, from, to, by: 'all', aggregate, ...more }));
-    for (const note of answer.notes ?? []) notes.add(note);
-    return aggregate.flatMap((one) => answerToSeries(answer, one));
+  const query = async (aggregate: readonly HistoryAggregate[], more: object): Promise<readonly Series[]> => {
+    const result = await get(address('readings/query', { ...devices, from, to, by: 'all', aggregate, ...more }));
+    for (const note of result.notes ?? []) notes.add(note);
+    return aggregate.flatMap((one) => resultToSeries(result, one));
   };
-  const whole = [...(await ask(spread, {}))];
+  const whole = [...(await query(spread, {}))];
   const paths = [...new Set(whole.map(({ property }) => property))];
   if (paths.length > chartsMax) notes.add(`${title}: only ${chartsMax} of ${paths.length} properties are shown.`);
   const known = paths.slice(0, chartsMax).map((property) => {
     const { title: own, unit } = describeProperty(products, { device, property });
-    const kind = wanted ?? toChartKind(unit);
+    const kind = requestedKind ?? toChartKind(unit);
     return { title: own, unit, property, kind, sums: [...listSums(unit), kind] };
   });
   const parts: Series[] = [];
   for (const kind of ['mean', 'sumOfLast', 'increase'] as const) {
     const summed = known.filter(({ sums }) => sums.includes(kind)).map(({ property }) => property);
     const drawn = known.filter((one) => one.kind === kind).map(({ property }) => property);
-    if (kind !== 'mean' && summed.length > 0) whole.push(...(await ask([kind], { property: summed })));
+    if (kind !== 'mean' && summed.length > 0) whole.push(...(await query([kind], { property: summed })));
     // For a single device, draw only the mean, without minimum and maximum.
     const lines = kind === 'mean' && 'product' in devices ? spread : [kind];
     const every = periods[kind];
     const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
-    if (drawn.length > 0) parts.push(...(await ask(lines, { property: drawn, every, zone })));
+    if (drawn.length > 0) parts.push(...(await query(lines, { property: drawn, every, zone })));
   }
   return known.map(({ property, unit, kind, title: own }) => {
     const isOwn = (one: Series): boolean => one.property === property;

@@ -13,9 +13,9 @@ import { splitNotes } from '../history/chart-marks.js';
 import { NoHistory } from '../history/no-history.js';
 import { goToRange, RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
-import { loadTotals, type Total, type TotalsWish } from './load-totals.js';
+import { loadTotals, type Total, type TotalsRequest } from './load-totals.js';
 
-const usual = '24h';
+const defaultRange = '24h';
 const kinds = [
   ['mean', 'Mean'],
   ['sumOfLast', 'Sum of the last values'],
@@ -31,12 +31,16 @@ const notes = {
 export function SiteTotals({
   products,
   ...site
-}: Pick<TotalsWish, 'label' | 'used' | 'totalDevice'> & { products: readonly ProductModel[] }): VNode {
-  const wish = { ...site, ...readRange(usual), kind: kinds.find(([name]) => name === parameter('aggregate'))?.[0] };
+}: Pick<TotalsRequest, 'label' | 'used' | 'totalDevice'> & { products: readonly ProductModel[] }): VNode {
+  const request = {
+    ...site,
+    ...readRange(defaultRange),
+    kind: kinds.find(([name]) => name === parameter('aggregate'))?.[0],
+  };
   const loaded = useLoad(
-    JSON.stringify([wish, products]),
-    () => loadTotals(wish, products),
-    wish.to === '' ? 60_000 : 0,
+    JSON.stringify([request, products]),
+    () => loadTotals(request, products),
+    request.to === '' ? 60_000 : 0,
   );
   const { totals = [], span, hasHistory = true } = loaded.data ?? {};
   return (
@@ -44,7 +48,7 @@ export function SiteTotals({
       <Card
         title="Totals"
         note="Over all devices of each product, in this range of time."
-        tools={hasHistory && <RangeBar usual={usual} />}
+        tools={hasHistory && <RangeBar usual={defaultRange} />}
       >
         <HistoryNotes notes={loaded.data?.notes} />
         <Show of={loaded}>
@@ -62,7 +66,7 @@ export function SiteTotals({
           <div class="row">
             <Select
               label="Charts show"
-              value={wish.kind ?? ''}
+              value={request.kind ?? ''}
               choices={[['', 'What fits the unit'], ...kinds]}
               take={(aggregate) => void (location.hash = linkWith({ aggregate }))}
             />

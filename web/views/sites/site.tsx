@@ -13,7 +13,7 @@ import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
 import { ActiveAlarms } from '../alarms/active-alarms.js';
 import { findDevice, useActiveAlarms } from '../alarms/alarm-facts.js';
-import { listAskedProperties, listColumns } from '../devices/list-columns.js';
+import { listRequestedProperties, listColumns } from '../devices/list-columns.js';
 import { StateFigures } from '../devices/parts.js';
 import { isOfSite, type SiteDevice, toSiteRows, toTotalDevice } from './site-rows.js';
 import { SiteTotals } from './site-totals.js';
@@ -25,7 +25,7 @@ interface SiteProps {
   readonly session: SessionInfo;
 }
 
-const none: readonly ProductModel[] = [];
+const noProducts: readonly ProductModel[] = [];
 const cutText = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
 
 /** The page of one site: the alarms, totals and devices for one label value, as far as the session may see them. */
@@ -33,10 +33,10 @@ export function Site({ by, site, session }: SiteProps): VNode {
   const label = `${by}=${toOwnName(site)}`;
   const isOwn = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);
   const loaded = useDevices(label);
-  const products = useApi(address('products'), 60_000).data ?? none;
+  const products = useApi(address('products'), 60_000).data ?? noProducts;
   const counts = useApi(address('devices/count', { label }), 10_000).data;
   const page = useApi(
-    address('devices/table', { label, after: parameter('after'), property: listAskedProperties(products, '') }),
+    address('devices/table', { label, after: parameter('after'), property: listRequestedProperties(products, '') }),
     5000,
   );
   const alarms = useActiveAlarms(session);

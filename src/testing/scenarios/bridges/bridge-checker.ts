@@ -12,25 +12,26 @@ export function addsUp({ taken, delivered, waiting, inFlight, dropped }: BridgeC
  * message must arrive, and must have one unique id. With `keepsOrder`, the first arrivals on each topic must be in
  * order.
  */
-export function findArrivalFaults(
+export function findArrivalViolations(
   arrivals: readonly Arrival[],
   promised: Iterable<number>,
   keepsOrder: boolean,
 ): string[] {
-  const faults: string[] = [];
+  const violations: string[] = [];
   const ids = new Map<number, string | undefined>();
   const newest = new Map<string, number>();
   for (const { text, id, packet } of arrivals) {
     const value = Number(text);
     if (ids.has(value)) {
-      if (ids.get(value) !== id) faults.push(`the repetition of ${value} has another id`);
+      if (ids.get(value) !== id) violations.push(`the repetition of ${value} has another id`);
       continue;
     }
     ids.set(value, id);
-    if (keepsOrder && value < (newest.get(packet.topic) ?? 0)) faults.push(`${value} came too late on ${packet.topic}`);
+    if (keepsOrder && value < (newest.get(packet.topic) ?? 0))
+      violations.push(`${value} came too late on ${packet.topic}`);
     newest.set(packet.topic, value);
   }
-  if (new Set(ids.values()).size < ids.size) faults.push('two messages have the same id');
-  for (const value of promised) if (!ids.has(value)) faults.push(`${value} is lost`);
-  return faults;
+  if (new Set(ids.values()).size < ids.size) violations.push('two messages have the same id');
+  for (const value of promised) if (!ids.has(value)) violations.push(`${value} is lost`);
+  return violations;
 }

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import type { BridgeInfo } from '../../../features/bridges/api.js';
 import { MemoryRegistry } from '../../memory-registry.js';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { addsUp, findArrivalFaults } from './bridge-checker.js';
+import { addsUp, findArrivalViolations } from './bridge-checker.js';
 import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
 import { ChaosRun } from '../../chaos-run.js';
 import { pickRandom } from '../../../base/random.js';
@@ -49,7 +49,7 @@ class BridgeRun {
       await this.#repair();
       for (let step = 0; step < 2; step += 1) await this.#disturb();
       for (const target of this.#targets) target.set();
-      await this.#until(() => this.#judge());
+      await this.#until(() => this.#findViolations());
       await this.#run.stopAll();
     } catch (error) {
       this.#run.violations.push(`${this.#kind}: ${String(error)}`);
@@ -104,7 +104,7 @@ class BridgeRun {
       await cluster.pass(random.below(1500));
     }
     await this.#load();
-    await this.#hit(pickRandom(random, [leader, leader, ...this.#names]));
+    await this.#injectNodeFault(pickRandom(random, [leader, leader, ...this.#names]));
     for (let round = 0; round < 2; round += 1) {
       await cluster.pass(random.below(this.#kind === 'both' || this.#kind === 'one' ? 12_000 : 2000));
       await this.#load();
@@ -112,7 +112,7 @@ class BridgeRun {
     await this.#repair();
   }
 
-  async #hit(name: string): Promise<void> {
+  async #injectNodeFault(name: string): Promise<void> {
     const { cluster } = this.#run;
     const fault = this.#run.random.below(4);
     this.#run.count('nodeFaults');
@@ -158,20 +158,20 @@ class BridgeRun {
     return info;
   }
 
-  async #judge(): Promise<readonly string[]> {
+  async #findViolations(): Promise<readonly string[]> {
     const { state, counters, intake } = await this.#info('a');
     if (state !== 'connected' || counters.delivered < counters.taken || intake.arriving > 0) {
       return [`${state}: ${JSON.stringify(counters)}`];
     }
     // With `both`, the two sides of a partition send independently, so there is no common order.
-    return findArrivalFaults(this.#arrivals, this.#promised, this.#kind !== 'both');
+    return findArrivalViolations(this.#arrivals, this.#promised, this.#kind !== 'both');
   }
 
-  async #until(look: () => Promise<readonly string[]>): Promise<void> {
+  async #until(check: () => Promise<readonly string[]>): Promise<void> {
     const { cluster } = this.#run;
     for (let seconds = 0; ; seconds += 1) {
       await cluster.pass(1000);
-      const faults = await cluster.settle(look().catch((error: unknown) => [String(error)]));
+      const faults = await cluster.settle(check().catch((error: unknown) => [String(error)]));
       if (faults.length === 0) return;
       if (seconds > 120) throw new ClusterError('deadline-exceeded', faults.join('; '));
     }

@@ -69,11 +69,11 @@ export class SimTarget {
     const reader = parser();
     let protocolVersion = 4;
     let isOpen = true;
-    const answer = (packet: Packet): void => connection.write(generate(packet, { protocolVersion }));
+    const respond = (packet: Packet): void => connection.write(generate(packet, { protocolVersion }));
     reader.on('packet', (packet) => {
       if (!isOpen) return;
       if (packet.cmd === 'connect') protocolVersion = packet.protocolVersion ?? 4;
-      isOpen = this.#take(packet, connection.remote, answer);
+      isOpen = this.#take(packet, connection.remote, respond);
       if (!isOpen) connection.destroy();
     });
     this.#connections.add(connection);
@@ -87,11 +87,11 @@ export class SimTarget {
   }
 
   /** Handles a packet. Returns false to close the connection. */
-  #take(packet: Packet, remote: string, answer: (packet: Packet) => void): boolean {
+  #take(packet: Packet, remote: string, respond: (packet: Packet) => void): boolean {
     if (packet.cmd === 'connect') {
       this.logins.push(packet);
       const [returnCode, reasonCode] = this.#fault === 'refuses' ? [5, 0x87] : [0, 0];
-      answer({
+      respond({
         cmd: 'connack',
         sessionPresent: false,
         returnCode,
@@ -101,25 +101,25 @@ export class SimTarget {
       return true;
     }
     if (this.#fault !== undefined) return false;
-    if (packet.cmd === 'pingreq') answer({ cmd: 'pingresp' });
-    if (packet.cmd === 'subscribe') this.#subscribe(packet, answer);
+    if (packet.cmd === 'pingreq') respond({ cmd: 'pingresp' });
+    if (packet.cmd === 'subscribe') this.#subscribe(packet, respond);
     if (packet.cmd !== 'publish') return packet.cmd !== 'disconnect';
     const reasonCode = this.judge(packet);
     if (reasonCode === 'close') return false;
-    if (reasonCode === 0) this.#keep(packet, remote);
-    if (packet.qos > 0) answer({ cmd: 'puback', messageId: packet.messageId ?? 0, reasonCode });
+    if (reasonCode === 0) this.#recordArrival(packet, remote);
+    if (packet.qos > 0) respond({ cmd: 'puback', messageId: packet.messageId ?? 0, reasonCode });
     return true;
   }
 
-  #subscribe({ messageId = 0, subscriptions }: ISubscribePacket, answer: (packet: Packet) => void): void {
+  #subscribe({ messageId = 0, subscriptions }: ISubscribePacket, respond: (packet: Packet) => void): void {
     this.filters.push(...subscriptions.map(({ topic }) => topic));
-    answer({ cmd: 'suback', messageId, granted: subscriptions.map(({ qos }) => qos) });
+    respond({ cmd: 'suback', messageId, granted: subscriptions.map(({ qos }) => qos) });
     for (const [at, topic] of this.retained.entries()) {
-      answer({ cmd: 'publish', topic, payload: '1', qos: 1, retain: true, dup: false, messageId: at + 1 });
+      respond({ cmd: 'publish', topic, payload: '1', qos: 1, retain: true, dup: false, messageId: at + 1 });
     }
   }
 
-  #keep(packet: IPublishPacket, remote: string): void {
+  #recordArrival(packet: IPublishPacket, remote: string): void {
     const id = packet.properties?.userProperties?.['scalebus-id']?.toString();
     this.#arrivals.push({
       target: this.name,

@@ -1,6 +1,6 @@
 import { findRandom, type Random } from '../../../base/random.js';
 import type { SimCluster } from '../../sim-cluster.js';
-import { findWillFaults } from './sessions-checker.js';
+import { findWillViolations } from './sessions-checker.js';
 import { SimMqttClient } from './sim-mqtt-client.js';
 
 /**
@@ -58,7 +58,7 @@ export class OrderClients {
    */
   findWillViolations(): string[] {
     const live = this.clients[1].messages.filter(({ retain }) => !retain);
-    return findWillFaults(
+    return findWillViolations(
       live.map(({ payload }) => payload.toString()),
       this.#admitted,
     );

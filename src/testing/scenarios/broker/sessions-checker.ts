@@ -11,7 +11,7 @@ export interface SentMessage {
 }
 
 /** The guarantees to check in addition to arrival. `isOnce` only applies to QoS 2. */
-export interface DeliveryPromise {
+export interface DeliveryGuarantees {
   readonly isOnce: boolean;
   readonly isOrdered: boolean;
 }
@@ -20,40 +20,47 @@ export interface DeliveryPromise {
  * Compares the payloads that a receiver got with the messages that were sent to it, both in order. Returns one sentence
  * for each violation.
  */
-export function findDeliveryFaults(
+export function findDeliveryViolations(
   receiver: string,
   sent: readonly SentMessage[],
   got: readonly string[],
-  promise: DeliveryPromise,
+  guarantees: DeliveryGuarantees,
 ): string[] {
   const known = new Set(sent.map(({ payload }) => payload));
-  const faults = got
+  const violations = got
     .filter((payload) => !known.has(payload))
     .map((payload) => `${receiver} got ${payload}, which was not for it`);
   const lastOfLine = new Map<string, number>();
   for (const { payload, qos, line, isPromised } of sent) {
     const at = got.indexOf(payload);
     if (at < 0) {
-      if (isPromised) faults.push(`${receiver} did not get ${payload}`);
+      if (isPromised) violations.push(`${receiver} did not get ${payload}`);
       continue;
     }
-    if (promise.isOnce && qos === 2 && got.lastIndexOf(payload) !== at) faults.push(`${receiver} got ${payload} twice`);
-    if (promise.isOrdered && at < (lastOfLine.get(line) ?? 0)) faults.push(`${receiver} got ${payload} too early`);
+    if (guarantees.isOnce && qos === 2 && got.lastIndexOf(payload) !== at)
+      violations.push(`${receiver} got ${payload} twice`);
+    if (guarantees.isOrdered && at < (lastOfLine.get(line) ?? 0))
+      violations.push(`${receiver} got ${payload} too early`);
     lastOfLine.set(line, at);
   }
-  return faults;
+  return violations;
 }
 
 /**
- * Checks what a final subscriber receives on one retained topic. `isWhole` is false if a partition has weakened the
+ * Checks what a final subscriber receives on one retained topic. `hasFullGuarantees` is false if a partition has weakened the
  * guarantees.
  */
-export function findRetainedFaults(sent: readonly SentMessage[], got: readonly string[], isWhole: boolean): string[] {
+export function findRetainedViolations(
+  sent: readonly SentMessage[],
+  got: readonly string[],
+  hasFullGuarantees: boolean,
+): string[] {
   if (got.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
   // Only QoS 2 is checked, because a redelivery at QoS 1 may restore an older message.
-  const kept = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
-  if (!isWhole || kept === undefined || sent.findLast(({ line }) => line === kept.line) === kept) return [];
-  return [`${kept.payload} is retained, and not the last`];
+  const retained = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
+  if (!hasFullGuarantees || retained === undefined || sent.findLast(({ line }) => line === retained.line) === retained)
+    return [];
+  return [`${retained.payload} is retained, and not the last`];
 }
 
 /**
@@ -61,11 +68,11 @@ export function findRetainedFaults(sent: readonly SentMessage[], got: readonly s
  * must precede all messages of a later connection. Only the connections in `admitted`, which got a CONNACK, are
  * checked, because any other may have reached the broker after a later one.
  */
-export function findWillFaults(got: readonly string[], admitted: ReadonlySet<number>): string[] {
+export function findWillViolations(got: readonly string[], admitted: ReadonlySet<number>): string[] {
   let latest = 0;
   return got.flatMap((payload) => {
-    const [state, text] = payload.split(' ');
-    const number = Number(text);
+    const [state, digits] = payload.split(' ');
+    const number = Number(digits);
     if (state === 'online') latest = Math.max(latest, number);
     const isLate = state === 'offline' && number < latest && admitted.has(number);
     return isLate ? [`the will of connection ${number} came after a message of connection ${latest}`] : [];
@@ -86,18 +93,21 @@ export interface ClientsAtEnd {
 
 /**
  * Checks that a client id has only one connection, that persistent sessions survive, and that a will is published
- * exactly once for a client that has gone. If `isWhole` is false, after a partition, only the checks of connected
+ * exactly once for a client that has gone. If `hasFullGuarantees` is false, after a partition, only the checks of connected
  * clients apply.
  */
-export function findClientFaults({ twins, roamers, devices, wills }: ClientsAtEnd, isWhole: boolean): string[] {
-  const faults = devices.flatMap(({ node, state }) => {
+export function findClientViolations(
+  { twins, roamers, devices, wills }: ClientsAtEnd,
+  hasFullGuarantees: boolean,
+): string[] {
+  const violations = devices.flatMap(({ node, state }) => {
     const count = wills.filter((payload) => payload === node).length;
-    const isRight = state === 'connected' ? count === 0 : count === 1 || !isWhole;
-    return isRight ? [] : [`the device on ${node} is ${state}, and its will came ${count} times`];
+    const isCorrect = state === 'connected' ? count === 0 : count === 1 || !hasFullGuarantees;
+    return isCorrect ? [] : [`the device on ${node} is ${state}, and its will came ${count} times`];
   });
-  if (twins.every(({ state }) => state === 'connected')) faults.push('two clients with one id are connected');
+  if (twins.every(({ state }) => state === 'connected')) violations.push('two clients with one id are connected');
   for (const { clientId, newSessionCount } of roamers) {
-    if (isWhole && newSessionCount > 1) faults.push(`${clientId} lost its session`);
+    if (hasFullGuarantees && newSessionCount > 1) violations.push(`${clientId} lost its session`);
   }
-  return faults;
+  return violations;
 }

@@ -2,11 +2,16 @@ import { after } from '../../../base/clock.js';
 import { isBytes } from '../../../base/data.js';
 import { findRandom, type Random } from '../../../base/random.js';
 import { bytesToText } from '../../../base/text.js';
-import { type SimCluster, withCopies } from '../../sim-cluster.js';
+import { type SimCluster, withReplication } from '../../sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { mergedMs } from '../../../features/broker/machine/slot/slot-gaps.js';
 import { OrderClients } from './order-clients.js';
-import { findClientFaults, findDeliveryFaults, findRetainedFaults, type SentMessage } from './sessions-checker.js';
+import {
+  findClientViolations,
+  findDeliveryViolations,
+  findRetainedViolations,
+  type SentMessage,
+} from './sessions-checker.js';
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
@@ -47,11 +52,11 @@ interface Published extends Omit<SentMessage, 'isPromised'> {
  *
  * After the cluster has recovered and all exchanges are complete, it compares what each client received with what was
  * acknowledged. Without replication, a partition or a staggered restart of all nodes weakens the guarantees, as
- * `#findFaults` describes.
+ * `#findViolations` describes.
  */
 class SessionsRun {
   readonly #failure: (typeof failures)[number];
-  readonly #hasCopies: boolean;
+  readonly #isReplicated: boolean;
   readonly #brokers: SimBrokers;
   readonly #cluster: SimCluster;
   readonly #random: Random;
@@ -78,9 +83,9 @@ class SessionsRun {
   constructor(seed: number) {
     this.#failure = failures[seed % failures.length] ?? 'kill';
     const hasData = this.#failure === 'power' || this.#failure === 'staggered' || seed % 5 === 0;
-    this.#hasCopies = seed % 4 === 2;
+    this.#isReplicated = seed % 4 === 2;
     const plain = hasData ? { data: '/data' } : {};
-    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#hasCopies ? withCopies(names) : plain);
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#isReplicated ? withReplication(names) : plain);
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
     this.#order = new OrderClients(this.#cluster, seed);
@@ -106,11 +111,11 @@ class SessionsRun {
   async run(): Promise<SimOutcome> {
     const cluster = this.#cluster;
     await this.#brokers.startAll();
-    if (this.#hasCopies) await this.#defineStream();
+    if (this.#isReplicated) await this.#defineStream();
     for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
     await this.#order.connect();
     await this.#finish();
-    await this.#fail();
+    await this.#injectFailure();
     await this.#brokers.untilStable();
     this.#planLoad(6, 20);
     await cluster.pass(1200);
@@ -119,13 +124,13 @@ class SessionsRun {
     late.connect(this.#anyNode());
     await cluster.pass(400);
     // Wait longer before reporting, in case delivery is only slow.
-    if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
-    const faults = [...this.#findFaults(late), ...(await this.#order.findViolations())];
+    if (this.#findViolations(late).length > 0) await cluster.pass(20_000);
+    const faults = [...this.#findViolations(late), ...(await this.#order.findViolations())];
     if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillViolations());
-    if (this.#hasCopies) faults.push(...(await cluster.settle(this.#findStreamFaults())));
+    if (this.#isReplicated) faults.push(...(await cluster.settle(this.#findStreamViolations())));
     const counts = {
       [this.#failure]: 1,
-      'with copies': Number(this.#hasCopies),
+      'with copies': Number(this.#isReplicated),
       published: this.#published.length,
       received: this.#roamers.reduce((sum, { messages }) => sum + messages.length, 0),
       wills: this.#willReader.messages.length,
@@ -146,17 +151,17 @@ class SessionsRun {
    * Checks the stream that records `data/#`. Order is not checked, because a stream that was unavailable for long may
    * get messages out of order.
    */
-  async #findStreamFaults(): Promise<string[]> {
+  async #findStreamViolations(): Promise<string[]> {
     const stream = await this.#cluster.node(this.#anyNode()).streams.open('data');
     const got: string[] = [];
     for await (const { value } of stream.read({ untilNow: true })) got.push(isBytes(value) ? bytesToText(value) : '');
     const sent = this.#published
       .filter(({ topic }) => topic.startsWith('data/'))
       .map(({ payload, qos, line, by }) => ({ payload, qos, line, isPromised: by.acknowledged.has(payload) }));
-    return findDeliveryFaults('the stream', sent, got, { isOnce: true, isOrdered: false });
+    return findDeliveryViolations('the stream', sent, got, { isOnce: true, isOrdered: false });
   }
 
-  async #fail(): Promise<void> {
+  async #injectFailure(): Promise<void> {
     const cluster = this.#cluster;
     const victim = await this.#beginLoad();
     switch (this.#failure) {
@@ -166,11 +171,11 @@ class SessionsRun {
         break;
       case 'two-kills':
         this.#kill(victim);
-        if (this.#hasCopies) cluster.disk(victim).erase();
+        if (this.#isReplicated) cluster.disk(victim).erase();
         if (this.#random.below(2) === 0) await this.#brokers.untilStable();
         await this.#brokers.startAll();
         // A wiped voter counts as failed until it has caught up. A second failure before that would stop the registry.
-        if (this.#hasCopies) await cluster.pass(5000);
+        if (this.#isReplicated) await cluster.pass(5000);
         this.#kill(await this.#beginLoad());
         break;
       case 'stop':
@@ -193,7 +198,7 @@ class SessionsRun {
         break;
       }
       case 'partition':
-        await this.#cutOff(victim);
+        await this.#partition(victim);
     }
   }
 
@@ -202,7 +207,7 @@ class SessionsRun {
     for (const name of names) this.#kill(name);
     const first = this.#random.below(names.length);
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
-      await (this.#hasCopies ? this.#brokers.open([name]) : this.#brokers.start([name]));
+      await (this.#isReplicated ? this.#brokers.open([name]) : this.#brokers.start([name]));
       const pauseMs = 100 + this.#random.below(15_000);
       this.#planLoad(15, pauseMs);
       await cluster.pass(pauseMs);
@@ -210,7 +215,7 @@ class SessionsRun {
     await cluster.pass(mergedMs);
   }
 
-  async #cutOff(victim: string): Promise<void> {
+  async #partition(victim: string): Promise<void> {
     const { faults } = this.#cluster.network;
     const safe = new Set(this.#published.filter(({ by, payload }) => by.acknowledged.has(payload)));
     for (const other of names.filter((name) => name !== victim)) {
@@ -291,8 +296,8 @@ class SessionsRun {
     return findRandom(this.#random, this.#cluster.running) ?? 'a';
   }
 
-  #findFaults(late: SimMqttClient): string[] {
-    const isWhole = this.#hasCopies || this.#failure !== 'partition';
+  #findViolations(late: SimMqttClient): string[] {
+    const hasFullGuarantees = this.#isReplicated || this.#failure !== 'partition';
     const sent = (prefix: string): SentMessage[] =>
       this.#published
         .filter(({ topic }) => topic.startsWith(prefix))
@@ -302,10 +307,14 @@ class SessionsRun {
           line: one.line,
           // A client that was connected to both sides of a partition has packet identifiers from two sessions, so QoS 2
           // guarantees nothing then.
-          isPromised: one.by.acknowledged.has(one.payload) && (isWhole || (one.qos === 1 && !this.#uncertain.has(one))),
+          isPromised:
+            one.by.acknowledged.has(one.payload) && (hasFullGuarantees || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
     // A message that was in flight when all nodes died may be queued for a session that has already received it.
-    const promise = { isOnce: this.#hasCopies || (isWhole && this.#failure !== 'staggered'), isOrdered: isWhole };
+    const guarantees = {
+      isOnce: this.#isReplicated || (hasFullGuarantees && this.#failure !== 'staggered'),
+      isOrdered: hasFullGuarantees,
+    };
     const clients = {
       twins: this.#twins,
       roamers: this.#roamers,
@@ -315,17 +324,17 @@ class SessionsRun {
     return [
       ...this.#findUnfinished().map(({ clientId, state }) => `${clientId} is ${state} and cannot finish`),
       ...this.#readers.flatMap(({ clientId, payloads }) =>
-        findDeliveryFaults(clientId, sent('data/'), payloads, promise),
+        findDeliveryViolations(clientId, sent('data/'), payloads, guarantees),
       ),
-      ...findDeliveryFaults('direct', sent('$p2p/'), this.#direct.payloads, promise),
-      ...findDeliveryFaults(
+      ...findDeliveryViolations('direct', sent('$p2p/'), this.#direct.payloads, guarantees),
+      ...findDeliveryViolations(
         'the group',
         sent('work/'),
         this.#workers.flatMap(({ payloads }) => payloads),
-        { ...promise, isOrdered: false },
+        { ...guarantees, isOrdered: false },
       ),
-      ...findClientFaults(clients, isWhole),
-      ...findRetainedFaults(sent('data/retained'), late.payloads, isWhole),
+      ...findClientViolations(clients, hasFullGuarantees),
+      ...findRetainedViolations(sent('data/retained'), late.payloads, hasFullGuarantees),
     ];
   }
 }

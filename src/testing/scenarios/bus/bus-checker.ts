@@ -24,7 +24,7 @@ export class BusChecker {
   readonly faults: string[] = [];
   readonly #published: Published[] = [];
   /** The published events, by generation of the publisher and sequence number. */
-  readonly #byLife = new Map<string, Map<number, Published>>();
+  readonly #byGeneration = new Map<string, Map<number, Published>>();
   readonly #subscriptions: CheckedSubscription[] = [];
   /** Number of events that senders have reported as lost, by `GENERATION>NODE`. */
   readonly #senderLosses = new Map<string, number>();
@@ -47,8 +47,8 @@ export class BusChecker {
     const expectations = expected.map((subscription) => ({ subscription, revision: subscription.revision }));
     const event: Published = { value, gotBy: new Set(), expected: expectations, receipt: undefined };
     this.#published.push(event);
-    const ofLife = this.#byLife.get(value.life) ?? new Map<number, Published>();
-    this.#byLife.set(value.life, ofLife.set(value.number, event));
+    const eventsOfGeneration = this.#byGeneration.get(value.life) ?? new Map<number, Published>();
+    this.#byGeneration.set(value.life, eventsOfGeneration.set(value.number, event));
   }
 
   /** Records the receipt of an event. */
@@ -71,20 +71,20 @@ export class BusChecker {
     }
   }
 
-  add(life: string, patterns: readonly string[]): CheckedSubscription {
-    const subscription = new CheckedSubscription(this, life, patterns, this.#subscriptions.length);
+  add(generation: string, patterns: readonly string[]): CheckedSubscription {
+    const subscription = new CheckedSubscription(this, generation, patterns, this.#subscriptions.length);
     this.#subscriptions.push(subscription);
     return subscription;
   }
 
   /** Records that a generation of a node has ended. Its subscriptions must receive nothing more. */
-  generationEnded(life: string): void {
-    for (const subscription of this.#subscriptions) if (subscription.life === life) subscription.end();
+  generationEnded(generation: string): void {
+    for (const subscription of this.#subscriptions) if (subscription.life === generation) subscription.end();
   }
 
   /** Records that a sender has reported events for a node as lost, or their delivery as unknown. */
-  senderLost(life: string, node: string, count: number): void {
-    const key = `${life}>${node}`;
+  senderLost(generation: string, node: string, count: number): void {
+    const key = `${generation}>${node}`;
     this.#senderLosses.set(key, (this.#senderLosses.get(key) ?? 0) + count);
   }
 
@@ -116,48 +116,48 @@ export class BusChecker {
     for (const event of this.#published) {
       // A publish that never returned promised nothing.
       if (event.receipt === undefined) continue;
-      const lacking = this.#lackingOf(event);
+      const missingAt = this.#findMissingAt(event);
       if (event.receipt.dropped > 0) {
-        this.#judgeDropped(event, event.receipt.dropped, lacking);
+        this.#checkDropped(event, event.receipt.dropped, missingAt);
         continue;
       }
-      for (const subscription of lacking) {
+      for (const subscription of missingAt) {
         const key = `${event.value.life}>${subscription.name}`;
         const entry = missing.get(key) ?? { subscription, life: event.value.life, count: 0 };
         entry.count += 1;
         missing.set(key, entry);
       }
     }
-    this.#judgeMissing([...missing.values()]);
+    this.#checkMissing([...missing.values()]);
   }
 
   #find({ life, number }: MarkedValue): Published | undefined {
-    return this.#byLife.get(life)?.get(number);
+    return this.#byGeneration.get(life)?.get(number);
   }
 
   /**
    * Returns the subscriptions that expected the event, did not get it, and have no gap of unknown length that covers
    * it.
    */
-  #lackingOf({ value, expected, gotBy }: Published): readonly CheckedSubscription[] {
-    const lacking: CheckedSubscription[] = [];
+  #findMissingAt({ value, expected, gotBy }: Published): readonly CheckedSubscription[] {
+    const missingAt: CheckedSubscription[] = [];
     for (const { subscription, revision } of expected) {
       // An update may have withdrawn the subscription while the event was in flight.
       if (subscription.isOver || subscription.revision !== revision || gotBy.has(subscription)) continue;
-      if (!subscription.gaps.covers(value.life, value.number)) lacking.push(subscription);
+      if (!subscription.gaps.covers(value.life, value.number)) missingAt.push(subscription);
     }
-    return lacking;
+    return missingAt;
   }
 
   /**
    * Checks an event whose receipt reports drops. The receipt only has their number: one per lane, or per subscription
    * on the publisher's node.
    */
-  #judgeDropped({ value }: Published, dropped: number, lacking: readonly CheckedSubscription[]): void {
-    const untold = lacking.filter((one) => one.dropped() + this.#toldOf(one, value.life) === 0);
-    const copies = new Set(untold.map((one) => (one.life === value.life ? one.name : one.way)));
-    if (copies.size <= dropped) return;
-    const names = untold.map(({ name }) => name).join(' ');
+  #checkDropped({ value }: Published, dropped: number, missingAt: readonly CheckedSubscription[]): void {
+    const unreported = missingAt.filter((one) => one.dropped() + this.#reportedLossesOf(one, value.life) === 0);
+    const destinations = new Set(unreported.map((one) => (one.life === value.life ? one.name : one.way)));
+    if (destinations.size <= dropped) return;
+    const names = unreported.map(({ name }) => name).join(' ');
     this.faults.push(`${markOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
   }
 
@@ -165,19 +165,19 @@ export class BusChecker {
    * Checks the missing events against the reported losses. Each drop by a subscription's own policy explains one
    * missing event of any publisher.
    */
-  #judgeMissing(missing: readonly Missing[]): void {
+  #checkMissing(missing: readonly Missing[]): void {
     const ownDrops = new Map<CheckedSubscription, number>();
     for (const { subscription, life, count } of missing) {
       const left = ownDrops.get(subscription) ?? subscription.dropped();
-      const told = this.#toldOf(subscription, life);
-      ownDrops.set(subscription, Math.max(0, left - Math.max(0, count - told)));
-      if (count <= told + left) continue;
-      this.faults.push(`${subscription.name} lacks ${count} events of ${life}, told of ${told + left}`);
+      const reported = this.#reportedLossesOf(subscription, life);
+      ownDrops.set(subscription, Math.max(0, left - Math.max(0, count - reported)));
+      if (count <= reported + left) continue;
+      this.faults.push(`${subscription.name} lacks ${count} events of ${life}, told of ${reported + left}`);
     }
   }
 
-  #toldOf(subscription: CheckedSubscription, life: string): number {
-    return subscription.gaps.of(life) + (this.#senderLosses.get(`${life}>${subscription.node}`) ?? 0);
+  #reportedLossesOf(subscription: CheckedSubscription, generation: string): number {
+    return subscription.gaps.of(generation) + (this.#senderLosses.get(`${generation}>${subscription.node}`) ?? 0);
   }
 
   get publishedCount(): number {
@@ -204,38 +204,38 @@ export class CheckedSubscription {
   readonly gaps: GapLog = new GapLog();
   readonly #checker: BusChecker;
   /** Number of events delivered to the handler. */
-  #got = 0;
-  #way: string;
+  #deliveredCount = 0;
+  #route: string;
   /** Generations of the other nodes that are confirmed to know the current patterns. */
   #knownTo: ReadonlySet<string> = new Set();
   #patterns: readonly TopicPattern[];
   /** Cached results of `matches`, by topic. Runs have few topics and many events. */
-  #answers = new Map<string, boolean>();
+  #matchCache = new Map<string, boolean>();
 
-  constructor(checker: BusChecker, life: string, patterns: readonly string[], index: number) {
+  constructor(checker: BusChecker, generation: string, patterns: readonly string[], index: number) {
     this.#checker = checker;
-    this.life = life;
-    this.node = life.split('@')[0] ?? '';
-    this.name = `${life}/${index}`;
-    this.#way = `shared ${this.node}`;
+    this.life = generation;
+    this.node = generation.split('@')[0] ?? '';
+    this.name = `${generation}/${index}`;
+    this.#route = `shared ${this.node}`;
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
   }
 
   /** The lane that carries the subscription's events, and its node: `shared NODE` or `lane N NODE`. */
   get way(): string {
-    return this.#way;
+    return this.#route;
   }
 
   /** Records that the subscription has its own lane, given as `lane N`. */
   useLane(lane: string): void {
-    this.#way = `${lane} ${this.node}`;
+    this.#route = `${lane} ${this.node}`;
   }
 
   update(patterns: readonly string[]): void {
     this.isSure = false;
     this.#knownTo = new Set();
     this.revision += 1;
-    this.#answers = new Map();
+    this.#matchCache = new Map();
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
   }
 
@@ -245,8 +245,8 @@ export class CheckedSubscription {
     this.#knownTo = new Set([...this.#knownTo, ...linked]);
   }
 
-  isKnownTo(life: string): boolean {
-    return this.#knownTo.has(life);
+  isKnownTo(generation: string): boolean {
+    return this.#knownTo.has(generation);
   }
 
   end(): void {
@@ -255,12 +255,12 @@ export class CheckedSubscription {
   }
 
   matches(topic: string): boolean {
-    const known = this.#answers.get(topic);
+    const known = this.#matchCache.get(topic);
     if (known !== undefined) return known;
     const segments = topicToSegments(topic);
-    const answer = this.#patterns.some((pattern) => matchesSegments(pattern.segments, segments));
-    this.#answers.set(topic, answer);
-    return answer;
+    const isMatch = this.#patterns.some((pattern) => matchesSegments(pattern.segments, segments));
+    this.#matchCache.set(topic, isMatch);
+    return isMatch;
   }
 
   got(event: BusEvent): void {
@@ -273,8 +273,8 @@ export class CheckedSubscription {
 
   /** Records a delivery. Only `BusChecker` calls it. */
   recordDelivery({ life, number }: MarkedValue): void {
-    this.#got += 1;
-    this.gaps.recordDelivery(life, number, this.#got);
+    this.#deliveredCount += 1;
+    this.gaps.recordDelivery(life, number, this.#deliveredCount);
   }
 }
 
@@ -292,13 +292,13 @@ export class GapLog {
    * `received` is the number of events that had reached the subscription.
    */
   add(gap: Gap, last = 0, received = 0): void {
-    const life = `${gap.node}@${gap.epoch}`;
+    const generation = `${gap.node}@${gap.epoch}`;
     if (gap.to === undefined) {
-      const held = this.#openEnded.get(life) ?? [];
-      this.#openEnded.set(life, held);
+      const held = this.#openEnded.get(generation) ?? [];
+      this.#openEnded.set(generation, held);
       held.push({ above: last, receivedBefore: received, below: Number.POSITIVE_INFINITY });
     } else {
-      this.#counts.set(life, this.of(life) + gap.to - gap.from + 1);
+      this.#counts.set(generation, this.of(generation) + gap.to - gap.from + 1);
     }
   }
 
@@ -306,20 +306,20 @@ export class GapLog {
    * Records the subscription's delivery number `got`. If that exceeds the events received before a gap, this event came
    * after the gap and bounds it.
    */
-  recordDelivery(life: string, number: number, got: number): void {
-    for (const gap of this.#openEnded.get(life) ?? []) {
+  recordDelivery(generation: string, number: number, got: number): void {
+    for (const gap of this.#openEnded.get(generation) ?? []) {
       if (got > gap.receivedBefore) gap.below = Math.min(gap.below, number);
     }
   }
 
   /** Returns true if an event lies in a gap of unknown length. */
-  covers(life: string, number: number): boolean {
-    return this.#openEnded.get(life)?.some(({ above, below }) => number > above && number < below) ?? false;
+  covers(generation: string, number: number): boolean {
+    return this.#openEnded.get(generation)?.some(({ above, below }) => number > above && number < below) ?? false;
   }
 
   /** Returns the number of missing events from one publisher in gaps of known length. */
-  of(life: string): number {
-    return this.#counts.get(life) ?? 0;
+  of(generation: string): number {
+    return this.#counts.get(generation) ?? 0;
   }
 }
 

@@ -8,8 +8,8 @@ import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { MemoryLinks, type MemoryNode } from '../../memory-links.js';
 import { Simulator } from '../../simulator.js';
 import { BusChecker } from './bus-checker.js';
-import { everyTopic, knownLanes, linkedLives } from './event-views.js';
-import { findInterestFaults } from './interest-checker.js';
+import { everyTopic, knownLanes, linkedGenerations } from './event-views.js';
+import { findInterestErrors } from './interest-checker.js';
 import { RandomSubscriptions } from './random-subscriptions.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { must } from '../../../base/assert.js';
@@ -104,7 +104,7 @@ class BusRun {
         sendsTo: [...new Set(bus.explain(topic).nodes.map((one) => one.node))],
       })),
     );
-    this.#checker.faults.push(...findInterestFaults(interests));
+    this.#checker.faults.push(...findInterestErrors(interests));
   }
 
   #publishBurst(name: string): void {
@@ -162,18 +162,18 @@ class BusRun {
 
   async #start(name: string, node: MemoryNode): Promise<void> {
     const { links, membership, id } = node;
-    const life = `${id.name}@${id.epoch}`;
+    const generation = `${id.name}@${id.epoch}`;
     const shared = { links, membership, clock: this.#sim, logger: silentLogger, metrics: noMetrics };
     const tables = new SharedTables(shared);
-    const random = this.#sim.random.fork(life);
+    const random = this.#sim.random.fork(generation);
     const deps = { ...shared, tables, random, self: id, codec: createMsgpackCodec() };
     const bus = createClusterBus(deps, { windowEventsMax: 400, ownLaneEventsMax: 200, exactRowsMax: 2 });
     const subscriptions = new RandomSubscriptions(
       { ...subscriptionRules, checker: this.#checker, random: this.#random, handled: () => this.#sim.mark(1) },
-      { life, bus, linked: () => linkedLives(bus.links()), pause: (ms) => sleep(this.#sim, ms) },
+      { life: generation, bus, linked: () => linkedGenerations(bus.links()), pause: (ms) => sleep(this.#sim, ms) },
     );
-    this.#hosts.set(name, { life, bus, tables, subscriptions, published: 0 });
-    bus.onUndelivered(({ node: peer, count }) => this.#checker.senderLost(life, peer, count));
+    this.#hosts.set(name, { life: generation, bus, tables, subscriptions, published: 0 });
+    bus.onUndelivered(({ node: peer, count }) => this.#checker.senderLost(generation, peer, count));
     await tables.start();
     await bus.start();
   }

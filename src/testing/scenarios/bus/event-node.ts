@@ -4,7 +4,7 @@ import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { BusChecker } from './bus-checker.js';
 import type { CheckedMember, GroupChecker } from './group-checker.js';
 import type { Interest } from './interest-checker.js';
-import { RandomSubscriptions, type SubscriptionRules } from './random-subscriptions.js';
+import { RandomSubscriptions, type SubscriptionSettings } from './random-subscriptions.js';
 import { everyTopic, linkedTo } from './event-views.js';
 
 /** One generation of a node in the `events` scenario, with its subscriptions. */
@@ -21,7 +21,7 @@ export class EventNode {
   members: { readonly subscription: BusSubscription; readonly group: GroupChecker; readonly member: CheckedMember }[] =
     [];
 
-  constructor(node: ClusterNode, rules: SubscriptionRules) {
+  constructor(node: ClusterNode, rules: SubscriptionSettings) {
     this.node = node;
     this.life = `${node.name}@${node.epoch}`;
     const { bus } = node;
@@ -46,7 +46,7 @@ export class LossLog {
   unsent = 0;
   refused = 0;
   readonly #checker: BusChecker;
-  readonly #told = new Map<string, number>();
+  readonly #reported = new Map<string, number>();
 
   constructor(checker: BusChecker) {
     this.#checker = checker;
@@ -54,7 +54,7 @@ export class LossLog {
 
   /** Returns the number of events from one generation to another that were reported as lost or unknown. */
   reportedOf(from: string, to: string): number {
-    return this.#told.get(`${from}>${to}`) ?? 0;
+    return this.#reported.get(`${from}>${to}`) ?? 0;
   }
 
   /** Listens to the loss reports of one node, as an application would. */
@@ -64,7 +64,7 @@ export class LossLog {
       else if (kind === 'unsent') this.unsent += count;
       else this.refused += count;
       const to = `${peer}@${epoch}`;
-      this.#told.set(`${life}>${to}`, this.reportedOf(life, to) + count);
+      this.#reported.set(`${life}>${to}`, this.reportedOf(life, to) + count);
       this.#checker.senderLost(life, peer, count);
     });
   }

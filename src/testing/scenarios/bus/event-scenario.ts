@@ -5,11 +5,11 @@ import { BusChecker, GapLog, type MarkedValue } from './bus-checker.js';
 import { EventNode, isQuiet, listInterests, LossLog } from './event-node.js';
 import { everyTopic, knownLanes } from './event-views.js';
 import { GroupChecker } from './group-checker.js';
-import { findInterestFaults } from './interest-checker.js';
+import { findInterestErrors } from './interest-checker.js';
 import { RequestChecker } from './request-checker.js';
 import { SimCluster } from '../../sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import type { SubscriptionRules } from './random-subscriptions.js';
+import type { SubscriptionSettings } from './random-subscriptions.js';
 
 /**
  * The event bus of whole nodes under faults, followed by a quiet period. No event may arrive twice, without a matching
@@ -48,14 +48,14 @@ class EventRun {
    * each node.
    */
   readonly #groupOverflow: OverflowPolicy;
-  readonly #rules: SubscriptionRules;
+  readonly #rules: SubscriptionSettings;
   readonly #checker = new BusChecker();
   readonly #requests = new RequestChecker();
   readonly #log = new LossLog(this.#checker);
   /** The nodes that are running, by name. */
   readonly #hosts = new Map<string, EventNode>();
   readonly #groups = new Map<string, GroupChecker>();
-  readonly #faults: string[] = [];
+  readonly #violations: string[] = [];
   readonly #counts = {
     kills: 0,
     stops: 0,
@@ -97,7 +97,7 @@ class EventRun {
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
     const faults = [
-      ...this.#faults,
+      ...this.#violations,
       ...[this.#checker, this.#requests, ...this.#eachGroup()].flatMap((one) => one.faults),
     ];
     return toOutcome(this.#cluster.simulator, faults, {
@@ -119,7 +119,7 @@ class EventRun {
         this.#rules,
       );
     } catch (error) {
-      this.#faults.push(`start of ${name}: ${String(error)}`);
+      this.#violations.push(`start of ${name}: ${String(error)}`);
       return;
     }
     this.#log.watch(host);
@@ -140,7 +140,7 @@ class EventRun {
     else if (draw < 62) this.#update(host);
     else if (draw < 66) host.subscriptions.stopOne();
     else if (draw < 72) this.#confirm(host);
-    else if (draw < 78) this.#ask(host);
+    else if (draw < 78) this.#sendRequest(host);
     else this.#changeGroups(host);
     for (const one of this.#hosts.values()) one.subscriptions.reconfirm();
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
@@ -195,7 +195,7 @@ class EventRun {
     try {
       await this.#cluster.settle(this.#cluster.stop(name), 30_000);
     } catch (error) {
-      this.#faults.push(`stop of ${name}: ${String(error)}`);
+      this.#violations.push(`stop of ${name}: ${String(error)}`);
     }
     this.#ended(name);
   }
@@ -214,14 +214,14 @@ class EventRun {
     const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
-      const value = this.#draw(host, topic, known.get(topic));
+      const value = this.#createValue(host, topic, known.get(topic));
       const receipt = host.node.bus.publish(topic, value);
       this.#checker.published(value, receipt);
       this.#counts.receiptDrops += receipt.dropped;
     }
   }
 
-  #draw(host: EventNode, topic: string, known = knownLanes(host.node.bus, topic)): MarkedValue {
+  #createValue(host: EventNode, topic: string, known = knownLanes(host.node.bus, topic)): MarkedValue {
     const value = { life: host.life, number: (host.published += 1) };
     this.#checker.willPublish(value, topic, known);
     return value;
@@ -244,7 +244,7 @@ class EventRun {
 
   #confirm(host: EventNode): void {
     const topic = pickRandom(this.#random, everyTopic);
-    const value = this.#draw(host, topic);
+    const value = this.#createValue(host, topic);
     const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
     const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestMs });
     this.#watch(host, `${level} confirmation of ${value.number} by ${host.life}`, report, (outcome) => {
@@ -255,13 +255,13 @@ class EventRun {
     });
   }
 
-  #ask(host: EventNode): void {
+  #sendRequest(host: EventNode): void {
     const name = pickRandom(this.#random, this.#names);
-    const question = `${host.life} asks ${this.#random.below(1_000_000)}`;
-    const answer = host.node.bus.request(`/ask/${name}`, question, { timeoutMs: requestMs });
-    this.#watch(host, `request ${question} of ${name}`, answer, (event) => {
+    const payload = `${host.life} asks ${this.#random.below(1_000_000)}`;
+    const response = host.node.bus.request(`/ask/${name}`, payload, { timeoutMs: requestMs });
+    this.#watch(host, `request ${payload} of ${name}`, response, (event) => {
       this.#counts.answered += 1;
-      this.#requests.responded(question, name, event.value);
+      this.#requests.responded(payload, name, event.value);
     });
   }
 
@@ -295,7 +295,7 @@ class EventRun {
     if (group === undefined || host.members.some((other) => other.group === group)) return;
     const gaps = new GapLog();
     const dropped = (): number => subscription.stats.dropped;
-    const member = { life: host.life, dropped, gapOf: (life: string): number => gaps.of(life) };
+    const member = { life: host.life, dropped, gapOf: (generation: string): number => gaps.of(generation) };
     const overflow = this.#groupOverflow;
     const handle = (event: BusEvent): Promise<void> | undefined => {
       group.got(member, event);
@@ -326,9 +326,9 @@ class EventRun {
     network.faults.setEverywhere({ lossPercent: 0 });
     for (const name of this.#names) if (!this.#hosts.has(name)) await this.#start(name);
     const differences = (topics: readonly string[]): readonly string[] =>
-      findInterestFaults(listInterests([...this.#hosts.values()], topics));
+      findInterestErrors(listInterests([...this.#hosts.values()], topics));
     const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
-    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences(everyTopic));
+    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#violations.push(...differences(everyTopic));
     // A slow lossless subscription takes 30 ms for each of up to 1024 events from each node. A deadlocked lane never
     // becomes idle.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);

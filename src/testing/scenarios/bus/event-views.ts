@@ -15,19 +15,19 @@ export function knownLanes(bus: Pick<EventBus, 'explain'>, topic: string): Reado
 }
 
 /** Returns the generations of the linked peers, as `NODE@EPOCH`. */
-export function linkedLives(links: readonly Pick<BusLinkInfo, 'node' | 'epoch' | 'linked'>[]): readonly string[] {
+export function linkedGenerations(links: readonly Pick<BusLinkInfo, 'node' | 'epoch' | 'linked'>[]): readonly string[] {
   return links.filter(({ linked }) => linked).map(({ node, epoch }) => `${node}@${epoch}`);
 }
 
 /** Returns the generations of the linked peers that subscribe to any topic of the scenario. */
 export function linkedTo(bus: EventBus): readonly string[] {
   const topics = [...everyTopic, ...groupStrategies.map((strategy) => `/group/${strategy}`)];
-  const linkedCount = linkedLives(bus.links()).length;
-  const lives = new Set<string>();
+  const linkedCount = linkedGenerations(bus.links()).length;
+  const generations = new Set<string>();
   // `explain` is costly, and the first topics usually cover all linked peers.
   for (const topic of topics) {
-    if (lives.size === linkedCount) break;
-    for (const life of linkedLives(bus.explain(topic).nodes)) lives.add(life);
+    if (generations.size === linkedCount) break;
+    for (const generation of linkedGenerations(bus.explain(topic).nodes)) generations.add(generation);
   }
-  return [...lives];
+  return [...generations];
 }

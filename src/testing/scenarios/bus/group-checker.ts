@@ -11,14 +11,14 @@ export interface CheckedMember {
    * Number of events from the given publisher process that the member's gaps reported as lost. An open-ended gap has no
    * count and is ignored.
    */
-  gapOf(life: string): number;
+  gapOf(lifetime: string): number;
 }
 
 /**
  * Returns how many events the process `from` reported as lost, or as of unknown outcome, on the way to the process
  * `to`.
  */
-export type ToldLosses = (from: string, to: string) => number;
+export type ReportedLosses = (from: string, to: string) => number;
 
 /**
  * Checks the deliveries to one subscription group. Processes are identified as `NODE@EPOCH`.
@@ -54,14 +54,14 @@ export class GroupChecker {
   died(member: CheckedMember, queued: number): void {
     this.#queuedAtDeath.set(member.life, queued);
     for (const from of new Set(Array.from(this.#events.values(), ({ life }) => life))) {
-      for (const event of this.#listWaiting(from, member.life)) event.mayBeQueued = true;
+      for (const event of this.#listPending(from, member.life)) event.mayBeQueued = true;
     }
   }
 
   /** Records that a publisher was killed while the process `to` had not yet acknowledged `inFlight` of its events. */
-  publisherDied(life: string, to: string, inFlight: number): void {
+  publisherDied(lifetime: string, to: string, inFlight: number): void {
     // A lane preserves order, so the events in flight are the most recent ones.
-    for (const event of this.#listWaiting(life, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
+    for (const event of this.#listPending(lifetime, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
   }
 
   /** Records that an event for the group is about to be published. */
@@ -95,16 +95,16 @@ export class GroupChecker {
   }
 
   /** Checks that the loss of each undelivered event is explained. */
-  judge(told: ToldLosses): void {
+  judge(reportedLosses: ReportedLosses): void {
     const missing = [...this.#events.values()].filter((event) => event.gotBy.length === 0 && !event.diedWithPublisher);
     for (const to of new Set(missing.flatMap(({ promisedTo }) => promisedTo ?? []))) {
       const events = missing.filter(({ promisedTo }) => promisedTo === to);
-      this.#judgeReceiver(to, events, told);
+      this.#checkReceiver(to, events, reportedLosses);
     }
   }
 
   /** Lists the events of `from` that may still be in flight to `to`, or in its queue. */
-  #listWaiting(from: string, to: string): readonly GroupEvent[] {
+  #listPending(from: string, to: string): readonly GroupEvent[] {
     const events = [...this.#events.values()].filter(({ life, promisedTo }) => life === from && promisedTo === to);
     const lastGot = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
     return events
@@ -112,7 +112,7 @@ export class GroupChecker {
       .filter(({ gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
   }
 
-  #judgeReceiver(to: string, missing: readonly GroupEvent[], told: ToldLosses): void {
+  #checkReceiver(to: string, missing: readonly GroupEvent[], reportedLosses: ReportedLosses): void {
     const members = [...this.#members].filter(({ life }) => life === to);
     const sum = (read: (member: CheckedMember) => number): number =>
       members.reduce((total, member) => total + read(member), 0);
@@ -121,15 +121,15 @@ export class GroupChecker {
     let queued = this.#queuedAtDeath.get(to) ?? 0;
     for (const from of new Set(missing.map(({ life }) => life))) {
       const events = missing.filter(({ life }) => life === from);
-      const reported = told(from, to) + sum((member) => member.gapOf(from));
-      const untold = Math.max(0, events.length - reported);
-      const held = Math.min(untold, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
-      if (untold > held + dropped) {
+      const reported = reportedLosses(from, to) + sum((member) => member.gapOf(from));
+      const unreported = Math.max(0, events.length - reported);
+      const held = Math.min(unreported, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
+      if (unreported > held + dropped) {
         const known = `${reported} reported, ${held + dropped} lost in queues`;
         this.faults.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${known}`);
       }
       queued -= held;
-      dropped = Math.max(0, dropped - (untold - held));
+      dropped = Math.max(0, dropped - (unreported - held));
     }
   }
 }

@@ -9,10 +9,12 @@ export interface Interest {
 }
 
 /** Reports each node whose routing for a topic differs from the actual subscribers. */
-export function findInterestFaults(interests: readonly Interest[]): readonly string[] {
+export function findInterestErrors(interests: readonly Interest[]): readonly string[] {
   return interests.flatMap(({ node, topic, sendsTo }) => {
-    const wanting = interests.filter((other) => other.topic === topic && other.node !== node && other.wants);
-    const [known, expected] = [sendsTo, wanting.map((other) => other.node)].map((names) => names.toSorted().join(' '));
+    const subscribers = interests.filter((other) => other.topic === topic && other.node !== node && other.wants);
+    const [known, expected] = [sendsTo, subscribers.map((other) => other.node)].map((names) =>
+      names.toSorted().join(' '),
+    );
     return known === expected ? [] : `${node} believes that ${known} want ${topic}, not ${expected}`;
   });
 }

@@ -9,7 +9,7 @@ export interface RandomSubscription {
 }
 
 /** Settings for generating random subscriptions. */
-export interface SubscriptionRules {
+export interface SubscriptionSettings {
   readonly checker: BusChecker;
   readonly random: Random;
   readonly patterns: readonly string[];
@@ -24,7 +24,7 @@ export interface SubscriptionRules {
 }
 
 /** The node process that owns the subscriptions. */
-export interface SubscribingLife {
+export interface SubscriptionOwner {
   readonly life: string;
   readonly bus: BusApi;
   /** The processes to which this one has a link, as `NODE@EPOCH`. */
@@ -37,11 +37,11 @@ export interface SubscribingLife {
  */
 export class RandomSubscriptions {
   entries: readonly RandomSubscription[] = [];
-  readonly #rules: SubscriptionRules;
-  readonly #owner: SubscribingLife;
+  readonly #settings: SubscriptionSettings;
+  readonly #owner: SubscriptionOwner;
 
-  constructor(rules: SubscriptionRules, owner: SubscribingLife) {
-    this.#rules = rules;
+  constructor(settings: SubscriptionSettings, owner: SubscriptionOwner) {
+    this.#settings = settings;
     this.#owner = owner;
   }
 
@@ -56,30 +56,32 @@ export class RandomSubscriptions {
 
   add(): void {
     if (this.entries.length >= 6) return;
-    const rules = this.#rules;
-    const { random } = rules;
+    const settings = this.#settings;
+    const { random } = settings;
     const patterns = this.#drawPatterns();
-    const checked = rules.checker.add(this.#owner.life, patterns);
-    const slowMs = random.below(rules.slowEvery) === 0 ? 1 + random.below(rules.slowMaxMs) : 0;
-    if (slowMs > 0) rules.count?.('slow', 1);
+    const checked = settings.checker.add(this.#owner.life, patterns);
+    const slowMs = random.below(settings.slowEvery) === 0 ? 1 + random.below(settings.slowMaxMs) : 0;
+    if (slowMs > 0) settings.count?.('slow', 1);
     const overflow = pickRandom(random, overflows);
     const subscription = this.#owner.bus.subscribe(
       patterns,
       (event) => {
-        rules.handled();
+        settings.handled();
         checked.got(event);
         return slowMs === 0 ? undefined : this.#owner.pause(slowMs);
       },
       {
         overflow,
-        queueMax: slowMs === 0 ? rules.queueMax : 40,
+        queueMax: slowMs === 0 ? settings.queueMax : 40,
         concurrencyMax: slowMs === 0 ? 256 : 1,
         onGap: (gap) => {
-          rules.count?.('gaps', 1);
+          settings.count?.('gaps', 1);
           checked.gap(gap);
         },
         // Set `onDropped` only if drops are counted, because its calls add events to the simulation.
-        ...(rules.count === undefined ? {} : { onDropped: (count: number) => rules.count?.('policyDrops', count) }),
+        ...(settings.count === undefined
+          ? {}
+          : { onDropped: (count: number) => settings.count?.('policyDrops', count) }),
       },
     );
     // The lane of a lossless subscription has the same number as its id.
@@ -87,7 +89,7 @@ export class RandomSubscriptions {
     checked.dropped = (): number => subscription.stats.dropped;
     checked.received = (): number => subscription.stats.received;
     this.entries = [...this.entries, { subscription, checked }];
-    this.#beSureLater({ subscription, checked });
+    this.#confirmWhenReady({ subscription, checked });
   }
 
   /** Replaces the patterns of a subscription with new random ones. */
@@ -96,11 +98,11 @@ export class RandomSubscriptions {
     const patterns = this.#drawPatterns();
     entry.checked.update(patterns);
     entry.subscription.update(patterns);
-    this.#beSureLater(entry);
+    this.#confirmWhenReady(entry);
   }
 
   stopOne(): void {
-    const entry = findRandom(this.#rules.random, this.entries);
+    const entry = findRandom(this.#settings.random, this.entries);
     if (entry === undefined) return;
     this.entries = this.entries.filter((other) => other !== entry);
     entry.subscription.stop();
@@ -115,7 +117,7 @@ export class RandomSubscriptions {
     const linked = this.#owner.linked();
     for (const entry of this.entries) {
       const { checked } = entry;
-      if (checked.isSure && linked.some((life) => !checked.isKnownTo(life))) this.#beSureLater(entry);
+      if (checked.isSure && linked.some((lifetime) => !checked.isKnownTo(lifetime))) this.#confirmWhenReady(entry);
     }
   }
 
@@ -123,7 +125,7 @@ export class RandomSubscriptions {
    * Once the bus reports that the cluster knows the subscription, makes the checker expect all events from the linked
    * nodes.
    */
-  #beSureLater({ subscription, checked }: RandomSubscription): void {
+  #confirmWhenReady({ subscription, checked }: RandomSubscription): void {
     const { revision } = subscription;
     subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).then(
       () => {
@@ -136,7 +138,7 @@ export class RandomSubscriptions {
   }
 
   #drawPatterns(): readonly string[] {
-    const { random, patterns } = this.#rules;
+    const { random, patterns } = this.#settings;
     return Array.from({ length: 1 + random.below(2) }, () => pickRandom(random, patterns));
   }
 }

@@ -11,10 +11,10 @@ export class RequestChecker {
   readonly faults: string[] = [];
 
   /** Checks a response. A node responds with its `NODE@EPOCH`, followed by the request. */
-  responded(question: string, asked: string, answer: unknown): void {
-    const [life = '', ...words] = String(answer).split(' ');
-    if (life.startsWith(`${asked}@`) && words.join(' ') === question) return;
-    this.faults.push(`${question} of ${asked} was answered by ${String(answer)}`);
+  responded(request: string, target: string, response: unknown): void {
+    const [lifetime = '', ...words] = String(response).split(' ');
+    if (lifetime.startsWith(`${target}@`) && words.join(' ') === request) return;
+    this.faults.push(`${request} of ${target} was answered by ${String(response)}`);
   }
 
   failed(what: string, error: unknown): void {
@@ -26,7 +26,7 @@ export class RequestChecker {
   }
 
   /** Checks at the end of the run that a node has no unsettled promises. */
-  ended(life: string, open: number): void {
-    if (open !== 0) this.faults.push(`${open} requests or confirmations of ${life} never settled`);
+  ended(lifetime: string, open: number): void {
+    if (open !== 0) this.faults.push(`${open} requests or confirmations of ${lifetime} never settled`);
   }
 }

@@ -1,7 +1,7 @@
 import type { DeviceStatus } from '../../../features/devices/api.js';
 
 /** The result of a command, together with what actually happened during it. */
-export interface CommandFacts {
+export interface ObservedCommand {
   /** The command name, which selects the device's behaviour: `answer`, `refuse`, `ignore` or `hang-up`. */
   readonly name: string;
   readonly token: number;
@@ -23,35 +23,36 @@ export interface CommandFacts {
 }
 
 /** For each result of a command, the condition under which that result is correct. */
-const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
+const resultConditions: Readonly<Record<string, (command: ObservedCommand) => boolean>> = {
   replied: ({ name, output, token, received }) => name === 'answer' && output === token && received > 0,
   refused: ({ name, output, token, received }) => name === 'refuse' && output === token && received > 0,
   'no-answer': ({ name, received }) => name === 'ignore' && received > 0,
   'unknown-answer': ({ wasCalm, wasConnected }) => !wasCalm || !wasConnected,
   offline: ({ received, wasConnected, wasSplit }) => received === 0 && (!wasConnected || wasSplit),
   unreachable: ({ received, wasCalm }) => received === 0 && !wasCalm,
-  expired: isUnsentKept,
-  replaced: isUnsentKept,
-  cancelled: isUnsentKept,
+  expired: isStoredAndUnsent,
+  replaced: isStoredAndUnsent,
+  cancelled: isStoredAndUnsent,
 };
 
 /** True if both sides of a partition may have stored the command. Each side then reports only what it did itself. */
-function wasKeptTwice({ wasKept, wasSplit, isStrict = false }: CommandFacts): boolean {
+function mayBeStoredTwice({ wasKept, wasSplit, isStrict = false }: ObservedCommand): boolean {
   return wasKept && wasSplit && !isStrict;
 }
 
-function isUnsentKept(facts: CommandFacts): boolean {
-  return facts.wasKept && (facts.received === 0 || wasKeptTwice(facts));
+function isStoredAndUnsent(command: ObservedCommand): boolean {
+  return command.wasKept && (command.received === 0 || mayBeStoredTwice(command));
 }
 
 /** Describes what is wrong with the result of a command, if anything. */
-export function findCommandFault(facts: CommandFacts): string | undefined {
-  const isTrue = truths[facts.result]?.(facts) === true && (facts.received < 2 || wasKeptTwice(facts));
-  return isTrue ? undefined : `a command has a false result: ${JSON.stringify(facts)}`;
+export function findCommandError(command: ObservedCommand): string | undefined {
+  const isCorrect =
+    resultConditions[command.result]?.(command) === true && (command.received < 2 || mayBeStoredTwice(command));
+  return isCorrect ? undefined : `a command has a false result: ${JSON.stringify(command)}`;
 }
 
 /** Checks the states that one watcher received, given the devices that are connected at the end. */
-export function findWatchFaults(seen: readonly DeviceStatus[], connected: ReadonlySet<string>): readonly string[] {
+export function findWatchErrors(seen: readonly DeviceStatus[], connected: ReadonlySet<string>): readonly string[] {
   const faults: string[] = [];
   const last = new Map<string, string>();
   for (const { device, state } of seen) {
@@ -70,24 +71,24 @@ export function findWatchFaults(seen: readonly DeviceStatus[], connected: Readon
  * Checks that no watcher saw the device `steady` go offline. Valid only if it stayed connected and the cluster was
  * never partitioned.
  */
-export function findFlickerFaults(seen: readonly DeviceStatus[], steady: string): readonly string[] {
+export function findFlickerErrors(seen: readonly DeviceStatus[], steady: string): readonly string[] {
   const flickers = seen.some(({ device, state }) => device === steady && state !== 'online');
   return flickers ? ['a device that never left was reported away'] : [];
 }
 
 /** A device and the node to which it is connected. */
-export interface DevicePlace {
+export interface DeviceLocation {
   readonly device: string;
   readonly node?: string | undefined;
 }
 
 /** Checks that the device records are `online` for exactly the existing connections, each with the right node. */
-export function findRecordFaults(
-  online: readonly DevicePlace[],
-  connections: readonly DevicePlace[],
+export function findRecordErrors(
+  online: readonly DeviceLocation[],
+  connections: readonly DeviceLocation[],
 ): readonly string[] {
-  const [stored, truth] = [online, connections].map((places) =>
+  const [stored, actual] = [online, connections].map((places) =>
     places.map(({ device, node }) => `${device}@${node}`).join(' '),
   );
-  return stored === truth ? [] : [`the records say ${stored} instead of ${truth}`];
+  return stored === actual ? [] : [`the records say ${stored} instead of ${actual}`];
 }

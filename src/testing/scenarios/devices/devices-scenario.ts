@@ -3,14 +3,14 @@ import { pickRandom, type Random } from '../../../base/random.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { DeviceStatus } from '../../../features/devices/api.js';
-import { SimCluster, withCopies } from '../../sim-cluster.js';
+import { SimCluster, withReplication } from '../../sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import {
-  type CommandFacts,
-  findCommandFault,
-  findFlickerFaults,
-  findRecordFaults,
-  findWatchFaults,
+  type ObservedCommand,
+  findCommandError,
+  findFlickerErrors,
+  findRecordErrors,
+  findWatchErrors,
 } from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
@@ -40,7 +40,7 @@ class DevicesRun {
   readonly #seen = new Map<ClusterNode, DeviceStatus[]>();
   /** Commands without a result yet: the calling node by command token. */
   readonly #open = new Map<number, ClusterNode>();
-  readonly #ended: Omit<CommandFacts, 'received'>[] = [];
+  readonly #ended: Omit<ObservedCommand, 'received'>[] = [];
   readonly #counts: Record<string, number> = {};
   #tokens = 0;
   /** True until the first fault is injected. */
@@ -49,7 +49,7 @@ class DevicesRun {
 
   constructor(seed: number) {
     this.#names = seed % 4 === 0 ? ['n1', 'n2', 'n3', 'n4'] : ['n1', 'n2', 'n3'];
-    this.#options = seed % 4 === 2 ? withCopies(this.#names) : {};
+    this.#options = seed % 4 === 2 ? withReplication(this.#names) : {};
     this.#cluster = new SimCluster(seed, this.#names);
     this.#cluster.deviceSlots = 4;
     this.#fleet = new SimFleet(this.#cluster);
@@ -65,18 +65,18 @@ class DevicesRun {
     await cluster.pass(1500);
     for (const name of [steady, ...deviceNames.slice(1)]) this.#connect(name);
     await this.#play(4, 50);
-    for (let fault = this.#random.below(2); fault < 2; fault += 1) await this.#fail();
-    const faults = await this.#awaitTruth();
-    for (const facts of this.#ended) {
-      const fault = findCommandFault({
-        ...facts,
-        received: this.#fleet.received.filter((token) => token === facts.token).length,
+    for (let fault = this.#random.below(2); fault < 2; fault += 1) await this.#injectFault();
+    const faults = await this.#awaitConvergence();
+    for (const observed of this.#ended) {
+      const fault = findCommandError({
+        ...observed,
+        received: this.#fleet.received.filter((token) => token === observed.token).length,
       });
       if (fault !== undefined) faults.push(fault);
     }
     const seen = [...this.#seen.values()].flat();
     for (const { state, reason = state } of seen) addCount(this.#counts, `state ${reason}`);
-    if (!this.#wasSplit && this.#live(steady).length > 0) faults.push(...findFlickerFaults(seen, steady));
+    if (!this.#wasSplit && this.#live(steady).length > 0) faults.push(...findFlickerErrors(seen, steady));
     return toOutcome(cluster.simulator, faults, this.#counts);
   }
 
@@ -92,7 +92,7 @@ class DevicesRun {
     void watch();
   }
 
-  async #fail(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const cluster = this.#cluster;
     const node = this.#pick([...this.#up]);
     const kind = this.#pick(['reset', 'silent', 'stop', 'split', 'split'] as const);
@@ -170,22 +170,22 @@ class DevicesRun {
   /**
    * Waits up to a minute for watchers and records to match the actual connections. Returns the remaining violations.
    */
-  async #awaitTruth(): Promise<string[]> {
+  async #awaitConvergence(): Promise<string[]> {
     for (let second = 0; ; second += 1) {
       await this.#cluster.pass(1000);
       const connected = new Set([steady, ...deviceNames].filter((name) => this.#live(name).length > 0));
       const faults = [...this.#seen].flatMap(([node, seen]) =>
-        findWatchFaults(seen, connected)
+        findWatchErrors(seen, connected)
           .filter((fault) => this.#up.has(node) || fault.includes('twice'))
           .map((fault) => `at ${node.name}: ${fault}`),
       );
       for (const [token, node] of this.#open) if (this.#up.has(node)) faults.push(`command ${token} has no result`);
-      if (faults.length === 0) faults.push(...(await this.#findRecordFaults()));
+      if (faults.length === 0) faults.push(...(await this.#findRecordErrors()));
       if (faults.length === 0 || second === 60) return faults;
     }
   }
 
-  async #findRecordFaults(): Promise<readonly string[]> {
+  async #findRecordErrors(): Promise<readonly string[]> {
     const { devices } = this.#pick([...this.#up]);
     const listed = devices.list({ state: 'online' }).then((page) => page.devices, errorText);
     const online = await this.#cluster.settle(listed);
@@ -194,7 +194,7 @@ class DevicesRun {
     );
     return typeof online === 'string'
       ? [`the records cannot be listed: ${online}`]
-      : findRecordFaults(online, connections);
+      : findRecordErrors(online, connections);
   }
 
   #live(name: string): readonly SimDevice[] {

@@ -69,9 +69,9 @@ export class EdgeChecker {
     for (const number of new Set([...this.#acknowledged, ...this.#atHub])) {
       if (seen.has(number)) continue;
       // Records are sent in order, so a restore can erase only a suffix of the edge's stream.
-      const isTaken = this.#abandoned.has(number) && this.#findLater(number, seen) === undefined;
+      const isLostByRestore = this.#abandoned.has(number) && this.#findLater(number, seen) === undefined;
       if (this.#atHub.has(number)) faults.push(`${number} was at the hub and is gone`);
-      else if (!isTaken) faults.push(`${number} was acknowledged and is not at the hub`);
+      else if (!isLostByRestore) faults.push(`${number} was acknowledged and is not at the hub`);
     }
     return faults.slice(0, 10).map((fault) => `${this.#edge}: ${fault}`);
   }

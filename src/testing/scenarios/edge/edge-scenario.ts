@@ -1,5 +1,5 @@
 import { pickRandom } from '../../../base/random.js';
-import { soundDisk } from '../../sim-disk.js';
+import { healthyDisk } from '../../sim-disk.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamRetention } from '../../../state/streams/api.js';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
@@ -24,7 +24,7 @@ const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps',
 const diskFaults = ['backups', 'restores', 'fullDisks'] as const;
 const chaosSteps = 12;
 /** Longest time for the hub to catch up after the last fault. */
-const calmMaxMs = 180_000;
+const recoveryMaxMs = 180_000;
 
 class EdgeRun {
   readonly #run: ChaosRun;
@@ -45,10 +45,10 @@ class EdgeRun {
     for (const edge of edges) this.#append(edge, 1);
     await this.#run.cluster.pass(100);
     for (const name of [...hubs, ...edges]) this.#backUp(name);
-    for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
+    for (let step = 0; step < chaosSteps; step += 1) await this.#injectFault();
     for (const name of [...hubs, ...edges]) this.#makeSpace(name);
     await this.#run.heal((name) => this.#start(name));
-    this.#run.violations.push(...(await this.#run.untilNoViolations(2000, calmMaxMs, () => this.#judge())));
+    this.#run.violations.push(...(await this.#run.untilNoViolations(2000, recoveryMaxMs, () => this.#check())));
     this.#isStopping = true;
     await this.#run.stopAll();
     const acknowledged = [...this.#checkers.values()].reduce((sum, checker) => sum + checker.acknowledged, 0);
@@ -76,7 +76,7 @@ class EdgeRun {
     }
   }
 
-  async #disturb(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
     for (const edge of edges) this.#append(edge, random.below(12));
     // Inject the fault while records are in flight.
@@ -123,7 +123,7 @@ class EdgeRun {
   }
 
   #makeSpace(name: string): void {
-    this.#run.cluster.disk(name).faults.totalBytes = soundDisk().totalBytes;
+    this.#run.cluster.disk(name).faults.totalBytes = healthyDisk().totalBytes;
   }
 
   /**
@@ -157,7 +157,7 @@ class EdgeRun {
     appendAll().catch(() => undefined);
   }
 
-  async #judge(): Promise<readonly string[]> {
+  async #check(): Promise<readonly string[]> {
     const events = await this.#run.attempt('reading the hub', this.#readHub());
     return [...this.#checkers.values()].flatMap((checker) => checker.judge(events ?? []));
   }

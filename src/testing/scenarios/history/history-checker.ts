@@ -24,7 +24,7 @@ export interface SeenHistory {
  * - The summaries count each acknowledged reading once. With `isQuiet` (no writes in progress), they match the points
  *   exactly.
  */
-export function findHistoryFaults(
+export function findHistoryErrors(
   { sent, removed, isQuiet }: { sent: readonly SentReading[]; removed: ReadonlySet<string>; isQuiet: boolean },
   { points, totals, devices }: SeenHistory,
 ): string[] {
@@ -50,7 +50,7 @@ export function findHistoryFaults(
     }
     const missing = own.filter((reading) => reading.isAcknowledged && !seen.has(keyOf(reading)));
     faults.push(...missing.map((reading) => `the acknowledged reading ${keyOf(reading)} is missing`));
-    faults.push(...findTotalFaults(device, { count, sum }, isQuiet ? found : own, isQuiet));
+    faults.push(...findTotalErrors(device, { count, sum }, isQuiet ? found : own, isQuiet));
   }
   return faults;
 }
@@ -59,14 +59,14 @@ export function findHistoryFaults(
  * Checks the summaries of one device. They may include only readings of `possible`. With `isExact` they must include
  * all of them, otherwise the acknowledged ones.
  */
-function findTotalFaults(
+function findTotalErrors(
   device: string,
   { count, sum }: { count: number; sum: number },
   possible: readonly SentReading[],
   isExact: boolean,
 ): string[] {
-  const least = possible.filter(({ isAcknowledged }) => isExact || isAcknowledged);
-  if (count < least.length || sum < sumOf(least)) return [`the summaries of ${device} lack readings`];
+  const required = possible.filter(({ isAcknowledged }) => isExact || isAcknowledged);
+  if (count < required.length || sum < sumOf(required)) return [`the summaries of ${device} lack readings`];
   return count > possible.length || sum > sumOf(possible) ? [`the summaries of ${device} have too many readings`] : [];
 }
 

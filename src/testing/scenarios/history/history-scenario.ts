@@ -1,15 +1,15 @@
 import { readField } from '../../../base/errors.js';
 import { pickRandom } from '../../../base/random.js';
 import { every } from '../../../base/time/every.js';
-import { soundDisk } from '../../sim-disk.js';
+import { healthyDisk } from '../../sim-disk.js';
 import { ChaosRun } from '../../chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
-import { withCopies } from '../../sim-cluster.js';
+import { withReplication } from '../../sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
 import type { HistoryPoint } from '../../../features/history/api.js';
 import { dayMs } from '../../../features/history/embedded/machine/manifest.js';
 import type { HistoryStore } from '../../../features/history/history-store.js';
-import { findHistoryFaults, type SeenHistory } from './history-checker.js';
+import { findHistoryErrors, type SeenHistory } from './history-checker.js';
 import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
 
 /** Writes late and duplicate readings to an embedded history, while its leader fails in the middle of writing pages. */
@@ -21,8 +21,8 @@ export const historyScenario: SimScenario = {
   run: (seed) => new HistoryRun(seed).run(),
 };
 
-const aloneFaults = ['kills', 'powerFailures', 'fullDisks'] as const;
-const clusterFaults = [...aloneFaults, 'partitions', 'pauses', 'stops', ...grayFailures] as const;
+const singleNodeFaults = ['kills', 'powerFailures', 'fullDisks'] as const;
+const clusterFaults = [...singleNodeFaults, 'partitions', 'pauses', 'stops', ...grayFailures] as const;
 const steps = 4;
 const devices = ['pump/1', 'pump/2', 'pump/3', 'valve/1', 'valve/2'];
 
@@ -58,24 +58,24 @@ class HistoryRun {
     every(cluster.network.machine('clients').clock, 250, () => this.#send());
     for (let step = 0; step < steps && this.#run.violations.length === 0; step += 1) {
       await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
-      const leader = await this.#findWorkingLeader();
+      const leader = await this.#awaitWritingLeader();
       const repairClock = random.below(2) === 0 ? this.#run.jumpClock(leader) : undefined;
-      await this.#disturb(pickRandom(random, this.#names.length === 1 ? aloneFaults : clusterFaults), leader);
+      await this.#injectFault(pickRandom(random, this.#names.length === 1 ? singleNodeFaults : clusterFaults), leader);
       repairClock?.();
-      await this.#judge(false);
+      await this.#check(false);
     }
     if (this.#names.length > 1) {
       this.#run.count('lostNodes');
-      const leader = await this.#findWorkingLeader();
+      const leader = await this.#awaitWritingLeader();
       cluster.kill(leader, 'silent');
       this.#stores.delete(leader);
       await cluster.pass(8000);
     }
     this.#isSending = false;
     await cluster.pass(5000);
-    await this.#judge(true);
+    await this.#check(true);
     await this.#run.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
-    await this.#judge(true);
+    await this.#check(true);
     const acknowledged = this.#sent.filter(({ isAcknowledged }) => isAcknowledged).length;
     if (acknowledged < this.#sent.length / 10)
       this.#run.violations.push(`only ${acknowledged} readings were acknowledged`);
@@ -85,7 +85,7 @@ class HistoryRun {
   async #start(name: string): Promise<void> {
     const counts = new SimHistoryCounts();
     this.#counts.set(name, counts);
-    const options = this.#names.length === 1 ? { data: '/data' } : withCopies(this.#names);
+    const options = this.#names.length === 1 ? { data: '/data' } : withReplication(this.#names);
     const node = await this.#run.cluster.start(name, { ...options, metrics: counts });
     this.#stores.set(name, (await runSimPartitions(node, this.#partitions)).store);
   }
@@ -133,7 +133,7 @@ class HistoryRun {
   }
 
   /** Waits until a node has just started to write a page, and returns its name. */
-  async #findWorkingLeader(): Promise<string> {
+  async #awaitWritingLeader(): Promise<string> {
     const { cluster, random } = this.#run;
     await cluster.pass(1000 + random.below(3000));
     if (random.below(2) === 0) {
@@ -151,7 +151,7 @@ class HistoryRun {
     return find() ?? 'a';
   }
 
-  async #disturb(kind: (typeof clusterFaults)[number], name: string): Promise<void> {
+  async #injectFault(kind: (typeof clusterFaults)[number], name: string): Promise<void> {
     const { cluster, random } = this.#run;
     const awayMs = pickRandom(random, [1000, 12_000]);
     const disk = cluster.disk(name);
@@ -163,7 +163,7 @@ class HistoryRun {
     else this.#run.inject(kind, name);
     for (const missing of this.#run.missing) this.#stores.delete(missing);
     await cluster.pass(awayMs);
-    disk.faults.totalBytes = soundDisk().totalBytes;
+    disk.faults.totalBytes = healthyDisk().totalBytes;
     await this.#run.heal((missing) => this.#run.attempt(`the start of ${missing}`, this.#start(missing)));
     await cluster.pass(kind === 'fullDisks' ? 12_000 : 6000);
   }
@@ -177,22 +177,22 @@ class HistoryRun {
     await cluster.pass(6000);
   }
 
-  async #judge(isQuiet: boolean): Promise<void> {
+  async #check(isQuiet: boolean): Promise<void> {
     const acknowledged = new Set(this.#sent.filter(({ isAcknowledged }) => isAcknowledged));
-    const seen = await this.#run.attempt('a question', this.#ask(isQuiet));
+    const seen = await this.#run.attempt('a question', this.#query(isQuiet));
     if (seen === undefined) return;
     this.#run.count('answers');
     const sent = this.#sent.map((reading) => ({ ...reading, isAcknowledged: acknowledged.has(reading) }));
-    this.#run.violations.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
+    this.#run.violations.push(...findHistoryErrors({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
   }
 
   /**
    * Queries the whole history. Soon after a fault, the leader may still be moving or lagging, and the store must report
    * that. Unless `isQuiet`, the result is then `undefined`.
    */
-  async #ask(isQuiet: boolean): Promise<SeenHistory | undefined> {
+  async #query(isQuiet: boolean): Promise<SeenHistory | undefined> {
     const store = this.#anyStore();
-    const askedMs = this.#run.cluster.simulator.wallMs();
+    const queriedMs = this.#run.cluster.simulator.wallMs();
     const range = { fromMs: this.#startMs, toMs: this.#startMs + 6 * dayMs };
     const selection = { ...range, devices: [...this.#removed, ...devices].toSorted(), properties: undefined };
     const seen = {
@@ -203,7 +203,7 @@ class HistoryRun {
     try {
       const { completeUntilMs, notes = [] } = await store.catchUp(range, neverCancelled);
       this.#run.violations.push(...notes.filter((note) => note.includes('was lost')));
-      if (completeUntilMs < askedMs && !isQuiet) return undefined;
+      if (completeUntilMs < queriedMs && !isQuiet) return undefined;
       for await (const points of store.readPoints(selection, neverCancelled)) seen.points.push(...points);
       for await (const names of store.listDevices(undefined, neverCancelled)) seen.devices.push(...names);
       const query = { ...selection, startsMs: [range.fromMs], aggregates: ['count', 'sum'] as const };

@@ -21,20 +21,20 @@ export const jobScenario: SimScenario = {
   summary:
     'jobs in the registry and in a stream, under kills, pauses, partitions and lost answers: one holder, growing tokens, no early run, each run ends once',
   weight: 3,
-  run: (seed) => new JobStory(seed).run(),
+  run: (seed) => new JobScenarioRun(seed).run(),
 };
 
 const sessionMs = 2000;
-const patienceMs = 60_000;
+const waitMaxMs = 60_000;
 const names = ['a', 'b', 'c'];
 const faultNames = ['pause', 'cut', 'partition', 'undefine', 'stop', 'kill', 'power'] as const;
 
-class JobStory {
+class JobScenarioRun {
   readonly #cluster: SimCluster;
   readonly #simulator: Simulator;
   readonly #random: Random;
   readonly #registry: MemoryRegistry;
-  readonly #hasFolders: boolean;
+  readonly #hasDataDirectories: boolean;
   readonly #checker = new JobChecker();
   readonly #counts = { attempts: 0, repeated: 0, scheduled: 0, cancelled: 0, moved: 0 };
 
@@ -43,12 +43,12 @@ class JobStory {
     this.#simulator = this.#cluster.simulator;
     this.#random = this.#simulator.random.fork('scenario');
     this.#registry = new MemoryRegistry(this.#simulator);
-    this.#hasFolders = seed % 2 === 1;
+    this.#hasDataDirectories = seed % 2 === 1;
   }
 
   async run(): Promise<SimOutcome> {
     const { faults } = this.#checker;
-    await this.#cluster.settle(this.#play(), 3 * patienceMs).catch((error: unknown) => faults.push(String(error)));
+    await this.#cluster.settle(this.#play(), 3 * waitMaxMs).catch((error: unknown) => faults.push(String(error)));
     return toOutcome(this.#simulator, faults, this.#counts);
   }
 
@@ -71,7 +71,7 @@ class JobStory {
     }
     await workers;
     for (const id of ids) {
-      this.#checker.ended(id, await jobs.wait('work', id, { waitMs: patienceMs }));
+      this.#checker.ended(id, await jobs.wait('work', id, { waitMs: waitMaxMs }));
     }
     if ((await registry.get(new JobPaths('work').moved)) !== undefined) this.#counts.moved += 1;
     // Scheduled runs must continue too.
@@ -125,7 +125,7 @@ class JobStory {
     return this.#cluster.start(name, {
       registry,
       drainMs: 500,
-      ...(this.#hasFolders && name !== 'client' && { data: 'data', copies: 3 }),
+      ...(this.#hasDataDirectories && name !== 'client' && { data: 'data', copies: 3 }),
     });
   }
 

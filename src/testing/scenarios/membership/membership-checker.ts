@@ -1,6 +1,6 @@
 import type { Member, MemberEvent, MemberStatus } from '../../../cluster/membership/api.js';
 import { MembershipTruth } from './membership-truth.js';
-import type { Watched } from './watched.js';
+import type { WatchedMembership } from './watched.js';
 
 /** The name of an invariant. The checker counts how often it checks each one. */
 export type MembershipRule =
@@ -35,7 +35,7 @@ interface Belief {
 
 interface Observer {
   readonly name: string;
-  readonly watched: Watched;
+  readonly watched: WatchedMembership;
   readonly beliefs: Map<string, Belief>;
   selfEpoch: number;
   selfIncarnation: number;
@@ -46,7 +46,7 @@ interface Observer {
  *
  * For each node process (an observer), the checker builds a model of the member list from the events that the process
  * emits. Each event must be a legal status transition, must not go back in epoch or incarnation, and must agree with
- * what the member itself has stated (`MembershipTruth`). The scenario also calls `look` periodically, which compares
+ * what the member itself has stated (`MembershipTruth`). The scenario also calls `poll` periodically, which compares
  * the actual member list with the model and checks the size limits.
  *
  * `MembershipRun` checks the rules `convergence` and `healthy-pair` (two healthy nodes that can reach each other do not
@@ -56,7 +56,7 @@ export class MembershipChecker {
   readonly faults: string[] = [];
   readonly checked: Record<MembershipRule, number>;
   readonly #truth = new MembershipTruth();
-  readonly #observers = new Map<Watched, Observer>();
+  readonly #observers = new Map<WatchedMembership, Observer>();
   readonly #limits: { readonly healthMax: number };
   readonly #nowMs: () => number;
 
@@ -70,12 +70,12 @@ export class MembershipChecker {
   }
 
   /** Starts watching one process of a node. Call it before the process starts. */
-  watch(name: string, watched: Watched): void {
+  watch(name: string, watched: WatchedMembership): void {
     const { epoch, incarnation } = watched.self;
     const observer = { name, watched, beliefs: new Map(), selfEpoch: epoch, selfIncarnation: incarnation };
     this.#truth.began(watched);
     this.#observers.set(watched, observer);
-    watched.listen((event) => this.#told(observer, event));
+    watched.listen((event) => this.#checkEvent(observer, event));
   }
 
   /**
@@ -83,14 +83,14 @@ export class MembershipChecker {
    * in the next turn, so a mismatch between the list and the events counts only if it persists through two calls of
    * `later`.
    */
-  poll(watched: Watched, later: (look: () => void) => void): void {
+  poll(watched: WatchedMembership, later: (poll: () => void) => void): void {
     this.#truth.recordAll();
     const observer = this.#observers.get(watched);
     if (observer === undefined) return;
-    this.#lookAtSelf(observer);
-    if (this.#lookAtTable(observer, 'doubt')) return;
+    this.#checkSelf(observer);
+    if (this.#checkTable(observer, 'doubt')) return;
     later(() => {
-      if (!this.#lookAtTable(observer, 'doubt')) later(() => this.#lookAtTable(observer, 'blame'));
+      if (!this.#checkTable(observer, 'doubt')) later(() => this.#checkTable(observer, 'blame'));
     });
   }
 
@@ -100,14 +100,14 @@ export class MembershipChecker {
   }
 
   /** Records a violation of a rule. */
-  reportViolation(rule: MembershipRule, text: string): void {
-    if (this.faults.length < faultsMax) this.faults.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${text}`);
+  reportViolation(rule: MembershipRule, message: string): void {
+    if (this.faults.length < faultsMax) this.faults.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${message}`);
   }
 
-  #told(observer: Observer, event: MemberEvent): void {
+  #checkEvent(observer: Observer, event: MemberEvent): void {
     this.#truth.recordAll();
     const { kind, member } = event;
-    const what = `${observer.name} is told ${kind} ${textOf(member)}`;
+    const what = `${observer.name} is told ${kind} ${describeMember(member)}`;
     if (member.name === observer.name) {
       this.#count('self-liveness');
       if (kind !== 'updated') this.reportViolation('self-liveness', what);
@@ -124,7 +124,7 @@ export class MembershipChecker {
   #checkPair(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
     this.#count('illegal-pair');
     const from = before?.status ?? 'unknown';
-    if (!befores[kind].includes(from)) this.reportViolation('illegal-pair', `${what} while it is ${from}`);
+    if (!allowedPriorStatuses[kind].includes(from)) this.reportViolation('illegal-pair', `${what} while it is ${from}`);
     else if (kind !== 'joined' && before?.epoch !== member.epoch) {
       this.reportViolation('illegal-pair', `${what} while it knows epoch ${before?.epoch}`);
     }
@@ -150,14 +150,14 @@ export class MembershipChecker {
     if (fault !== undefined) this.reportViolation('self-incarnation', `${what}, which ${fault}`);
   }
 
-  #lookAtSelf(observer: Observer): void {
+  #checkSelf(observer: Observer): void {
     const { self, isUp } = observer.watched;
     this.#count('self-incarnation');
     const isSameEpoch = self.epoch === observer.selfEpoch;
     if (self.epoch < observer.selfEpoch || (isSameEpoch && self.incarnation < observer.selfIncarnation)) {
       this.reportViolation(
         'self-incarnation',
-        `${observer.name} went back from ${observer.selfIncarnation} to ${textOf(self)}`,
+        `${observer.name} went back from ${observer.selfIncarnation} to ${describeMember(self)}`,
       );
     }
     observer.selfEpoch = self.epoch;
@@ -172,7 +172,7 @@ export class MembershipChecker {
    * Compares the member list with the events so far. On a mismatch, returns false in the mode `doubt`, and records a
    * violation in the mode `reportViolation`.
    */
-  #lookAtTable(observer: Observer, unequal: 'doubt' | 'blame'): boolean {
+  #checkTable(observer: Observer, onMismatch: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;
     const members = watched.members();
     this.#count('boundedness');
@@ -184,11 +184,11 @@ export class MembershipChecker {
     }
     for (const member of members) {
       if (member.name === name) continue;
-      const what = `${name} lists ${textOf(member)}`;
+      const what = `${name} lists ${describeMember(member)}`;
       this.#checkTruth(what, member);
       const belief = beliefs.get(member.name);
       if (belief === undefined || belief.epoch !== member.epoch || belief.status !== member.status) {
-        if (unequal === 'doubt') return false;
+        if (onMismatch === 'doubt') return false;
         this.reportViolation('illegal-pair', `${what}, but was told ${belief?.status ?? 'nothing'}`);
       } else if (member.incarnation < belief.incarnation) {
         this.reportViolation('incarnation-monotonic', `${what}, after ${belief.incarnation}`);
@@ -219,7 +219,7 @@ export class MembershipChecker {
 const faultsMax = 50;
 
 /** For each kind of event, the statuses that the member may have had before it. */
-const befores: Readonly<Record<MemberEvent['kind'], readonly (MemberStatus | 'unknown')[]>> = {
+const allowedPriorStatuses: Readonly<Record<MemberEvent['kind'], readonly (MemberStatus | 'unknown')[]>> = {
   joined: ['unknown', 'failed', 'left'],
   updated: ['alive', 'suspect'],
   suspect: ['alive'],
@@ -234,6 +234,6 @@ function statusAfter(kind: MemberEvent['kind'], before: Belief | undefined): Mem
   return kind;
 }
 
-function textOf({ name, epoch, incarnation }: Member): string {
+function describeMember({ name, epoch, incarnation }: Member): string {
   return `${name}@${epoch}/${incarnation}`;
 }

@@ -43,9 +43,9 @@ export interface MembershipPlan {
 export function drawPlan(random: Random): MembershipPlan {
   const isOn = (): boolean => random.below(2) === 0;
   const delayMaxMs = [1, 5, 50, 150][random.below(4)] ?? 1;
-  const wanted: Disturbance[] = disturbances.filter(() => isOn());
+  const enabled: Disturbance[] = disturbances.filter(() => isOn());
   // Always allow `heal` and `restart`. Otherwise a permanent fault would leave nothing to test for most of the run.
-  const kinds: Disturbance[] = [...wanted, 'heal', 'restart'];
+  const kinds: Disturbance[] = [...enabled, 'heal', 'restart'];
   return {
     nodes: 3 + random.below(10),
     edge: {

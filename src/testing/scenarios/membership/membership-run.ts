@@ -8,12 +8,12 @@ import { quietEdge } from '../../sim-network-faults.js';
 import { MembershipChecker, type MembershipRule, membershipRules } from './membership-checker.js';
 import { type Disturbance, drawPlan, type MembershipPlan } from './membership-plan.js';
 import { SimMembers } from './sim-members.js';
-import { type Watched, watchedOf } from './watched.js';
+import { type WatchedMembership, watchedOf } from './watched.js';
 
 /** Options of a run besides its seed. */
 export interface MembershipRunOptions {
   /** Wraps the membership that the checker sees, so that tests can inject a bug there. */
-  readonly wrap?: (watched: Watched, name: string) => Watched;
+  readonly wrap?: (watched: WatchedMembership, name: string) => WatchedMembership;
   /** Overrides defaults of the SWIM protocol. */
   readonly swim?: Partial<SwimOptions>;
   /** Overrides parts of the random plan. */
@@ -25,9 +25,9 @@ export interface MembershipRunOptions {
  * 1. Start all nodes of a random `MembershipPlan`.
  * 2. Inject the plan's disturbances at random times.
  * 3. Heal the network. Within `convergenceMs`, each running node must list exactly the running nodes as alive. That
- *    must still hold after `stayMs`, and gossip updates must then stop.
+ *    must still hold after `stableMs`, and gossip updates must then stop.
  *
- * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `lookMs`. Node
+ * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `pollIntervalMs`. Node
  * names and machines are tracked separately, because a restarted node may move to another machine.
  */
 export class MembershipRun {
@@ -41,9 +41,9 @@ export class MembershipRun {
   /** The machine of each running node. */
   readonly #hostOf = new Map<string, string>();
   /** The latest process of each node name, also if it no longer runs. */
-  readonly #watched = new Map<string, Watched>();
+  readonly #watched = new Map<string, WatchedMembership>();
   readonly #counts: Record<string, number> = {};
-  #cancelLook: CancelTimer | undefined;
+  #cancelPoll: CancelTimer | undefined;
   /** Number of restarts so far, used to give new machines unique names. */
   #hosts = 0;
 
@@ -61,14 +61,14 @@ export class MembershipRun {
   async run(): Promise<SimOutcome> {
     this.#sim.network.faults.setEverywhere(this.plan.edge);
     for (const name of this.#names) await this.#start(name, name);
-    this.#lookAgain();
+    this.#pollMembers();
     for (let step = 0; step < this.plan.steps; step += 1) {
       await this.#sim.run(this.#random.below(this.plan.stepMaxMs));
       const kind = findRandom(this.#random, this.plan.kinds);
       if (kind !== undefined) await this.#disturb(kind);
     }
-    await this.#calm();
-    this.#cancelLook?.();
+    await this.#healAndConverge();
+    this.#cancelPoll?.();
     return this.#outcome();
   }
 
@@ -104,12 +104,12 @@ export class MembershipRun {
       clockSkewPpm: skew,
       clockOriginMs: this.#random.below(1_000_000),
     });
-    const isForgetful = forgetsTime && this.#watched.has(name) && this.#random.below(4) === 0;
-    if (isForgetful) addCount(this.#counts, 'forgetful');
+    const hasClockReset = forgetsTime && this.#watched.has(name) && this.#random.below(4) === 0;
+    if (hasClockReset) addCount(this.#counts, 'forgetful');
     const member = await this.#sim.start(name, {
       host,
       seeds: this.#seeds.map((seed) => this.#sim.addressOf(seed)),
-      ...(isForgetful ? { epoch: 1000 + this.#random.below(1_000_000_000) } : {}),
+      ...(hasClockReset ? { epoch: 1000 + this.#random.below(1_000_000_000) } : {}),
     });
     member.started.catch((error: unknown) => {
       if (this.#hostOf.get(name) !== host) return;
@@ -195,7 +195,7 @@ export class MembershipRun {
   #changeMetadata(host: string): void {
     const bytes = new Uint8Array(this.#random.below(this.plan.metadataMaxBytes)).fill(this.#random.below(256));
     const membership = host === '' ? undefined : this.#sim.get(host);
-    this.#within(host, () => {
+    this.#runOn(host, () => {
       membership?.updateMetadata(bytes);
       this.checker.recordStatements();
     });
@@ -207,16 +207,16 @@ export class MembershipRun {
     const kind = findRandom(this.#random, kinds) ?? 'heard';
     const membership = host === '' ? undefined : this.#sim.get(host);
     const node = findRandom(this.#random, membership?.members() ?? []);
-    if (node !== undefined) this.#within(host, () => membership?.report({ node, address: node.address, kind }));
+    if (node !== undefined) this.#runOn(host, () => membership?.report({ node, address: node.address, kind }));
   }
 
   /** Runs a function in the event loop of a machine, as user code would. */
-  #within(host: string, call: () => void): void {
+  #runOn(host: string, call: () => void): void {
     if (host !== '') this.#sim.network.machine(host).clock.afterTurn(call);
   }
 
   /** Ends all faults, waits until all nodes agree within the allowed time, and checks that they keep agreeing. */
-  async #calm(): Promise<void> {
+  async #healAndConverge(): Promise<void> {
     const { faults } = this.#sim.network;
     faults.heal();
     faults.clearEdges();
@@ -228,32 +228,32 @@ export class MembershipRun {
     }
     this.checker.checked.convergence += 1;
     const from = this.#sim.simulator.now();
-    const isOneView = await this.#sim.simulator.runUntil(() => this.#isOneView(), this.convergenceMs);
+    const isConverged = await this.#sim.simulator.runUntil(() => this.#isConverged(), this.convergenceMs);
     this.#counts['converged-ms'] = Math.round(this.#sim.simulator.now() - from);
-    if (!isOneView) {
-      for (const text of this.#differences()) this.checker.reportViolation('convergence', text);
+    if (!isConverged) {
+      for (const difference of this.#differences()) this.checker.reportViolation('convergence', difference);
       await this.#sim.run(this.convergenceMs);
     } else {
-      await this.#sim.run(stayMs);
+      await this.#sim.run(stableMs);
     }
     this.checker.checked['healthy-pair'] += this.#hostOf.size * (this.#hostOf.size - 1);
-    for (const text of this.#differences()) this.checker.reportViolation('healthy-pair', `still, ${text}`);
+    for (const difference of this.#differences()) this.checker.reportViolation('healthy-pair', `still, ${difference}`);
     // A suspicion about a member that failed long ago may resurface once, but such updates must stop too.
     const isQuiet = (): boolean =>
       this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.updateCount === 0);
-    if (!(await this.#sim.simulator.runUntil(isQuiet, stayMs))) {
+    if (!(await this.#sim.simulator.runUntil(isQuiet, stableMs))) {
       this.checker.reportViolation('boundedness', 'updates are sent without end');
     }
   }
 
-  #isOneView(): boolean {
+  #isConverged(): boolean {
     const size = this.#hostOf.size;
     for (const [, watched] of this.#live()) {
       if (!watched.isUp) return false;
       const members = watched.members();
       if (
         members.length !== size ||
-        !members.every((member) => this.#isTrue(member.name, member.epoch, member.status))
+        !members.every((member) => this.#isCorrectEntry(member.name, member.epoch, member.status))
       ) {
         return false;
       }
@@ -262,33 +262,36 @@ export class MembershipRun {
   }
 
   #differences(): string[] {
-    const texts: string[] = [];
+    const differences: string[] = [];
     for (const [name, watched] of this.#live()) {
-      if (!watched.isUp) texts.push(`${name} is not up`);
+      if (!watched.isUp) differences.push(`${name} is not up`);
       const members = watched.members();
       for (const { name: other, epoch, status } of members) {
-        if (!this.#isTrue(other, epoch, status)) texts.push(`${name} holds ${other}@${epoch} for ${status}`);
+        if (!this.#isCorrectEntry(other, epoch, status))
+          differences.push(`${name} holds ${other}@${epoch} for ${status}`);
       }
       const missing = [...this.#hostOf.keys()].filter((other) => !members.some((member) => member.name === other));
-      if (missing.length > 0) texts.push(`${name} does not know ${missing.join()}`);
+      if (missing.length > 0) differences.push(`${name} does not know ${missing.join()}`);
     }
-    return texts;
+    return differences;
   }
 
-  #isTrue(name: string, epoch: number, status: string): boolean {
+  #isCorrectEntry(name: string, epoch: number, status: string): boolean {
     return this.#hostOf.has(name) && status === 'alive' && this.#watched.get(name)?.self.epoch === epoch;
   }
 
-  #live(): readonly (readonly [string, Watched])[] {
+  #live(): readonly (readonly [string, WatchedMembership])[] {
     return [...this.#watched].filter(([name]) => this.#hostOf.has(name));
   }
 
-  #lookAgain(): void {
+  #pollMembers(): void {
     for (const [name, watched] of this.#live()) {
       const host = this.#hostOf.get(name) ?? '';
-      this.#within(host, () => this.checker.poll(watched, (look) => this.#within(host, look)));
+      this.#runOn(host, () => this.checker.poll(watched, (check) => this.#runOn(host, check)));
     }
-    this.#cancelLook = this.#sim.simulator.setTimer(after(this.#sim.simulator.now(), lookMs), () => this.#lookAgain());
+    this.#cancelPoll = this.#sim.simulator.setTimer(after(this.#sim.simulator.now(), pollIntervalMs), () =>
+      this.#pollMembers(),
+    );
   }
 
   #outcome(): SimOutcome {
@@ -316,6 +319,6 @@ export function ruleOf(fault: string): MembershipRule | undefined {
 const phases = ['timer', 'io', 'immediate'] as const;
 const machineCounts = ['refuted-self', 'stalled', 'suspicion-held', 'life-replaced', 'reconnect-tried'] as const;
 /** Interval between two checks of the member lists. */
-const lookMs = 250;
+const pollIntervalMs = 250;
 /** How long the nodes must keep agreeing. It is longer than a suspicion and its consequences take. */
-const stayMs = 20_000;
+const stableMs = 20_000;

@@ -1,6 +1,6 @@
 import { hashBytes } from '../../../base/hash.js';
 import type { Member } from '../../../cluster/membership/api.js';
-import type { Watched } from './watched.js';
+import type { WatchedMembership } from './watched.js';
 
 /** The metadata that a member announced about itself, valid from `incarnation` on. */
 interface Statement {
@@ -10,7 +10,7 @@ interface Statement {
 }
 
 interface NodeTruth {
-  readonly watched: Watched;
+  readonly watched: WatchedMembership;
   readonly statements: Statement[];
   readonly epochs: Set<number>;
 }
@@ -27,16 +27,16 @@ export class MembershipTruth {
   }
 
   /** Records that a process of a node has started. */
-  began(watched: Watched): void {
+  began(watched: WatchedMembership): void {
     const { name } = watched.self;
     const node = { watched, statements: [], epochs: new Set<number>() };
     this.#nodes.set(name, [...(this.#nodes.get(name) ?? []), node]);
-    note(node);
+    recordState(node);
   }
 
   /** Records the current state of all processes. Call it before checking a node's view. */
   recordAll(): void {
-    for (const nodes of this.#nodes.values()) for (const node of nodes) note(node);
+    for (const nodes of this.#nodes.values()) for (const node of nodes) recordState(node);
   }
 
   /** Returns why this view of a member is impossible, or `undefined` if it is possible. */
@@ -55,14 +55,14 @@ export class MembershipTruth {
     const { metadata, name, epoch, incarnation } = member;
     if (metadata === undefined) return true;
     const hash = hashBytes(metadata);
-    const said = (this.#nodes.get(name) ?? [])
+    const announced = (this.#nodes.get(name) ?? [])
       .flatMap(({ statements }) => statements)
       .filter((statement) => statement.epoch === epoch && statement.incarnation <= incarnation);
-    return said.length === 0 || said.at(-1)?.metadataHash === hash;
+    return announced.length === 0 || announced.at(-1)?.metadataHash === hash;
   }
 }
 
-function note(node: NodeTruth): void {
+function recordState(node: NodeTruth): void {
   const { epoch, incarnation, metadata } = node.watched.self;
   node.epochs.add(epoch);
   const metadataHash = hashBytes(metadata ?? new Uint8Array(0));

@@ -53,7 +53,7 @@ export class SimMembers {
   readonly #cipher = new NodeCipher();
   readonly #secrets = new NodeSecrets();
   readonly #running = new Map<string, SimMember & { readonly socket: DatagramSocket }>();
-  #lives = 0;
+  #startCount = 0;
 
   constructor(options: SimMembersOptions) {
     this.#options = options;
@@ -74,11 +74,11 @@ export class SimMembers {
     const { host = name, ...options } = given;
     const machine = this.network.machine(host);
     const socket = await machine.datagrams.bind({ host, port: swimPort });
-    this.#lives += 1;
+    this.#startCount += 1;
     const membership = new SwimMembership(
       {
         clock: machine.clock,
-        random: this.simulator.random.fork(`node ${name} life ${this.#lives}`),
+        random: this.simulator.random.fork(`node ${name} life ${this.#startCount}`),
         socket,
         catalogue: this.#catalogue,
         cipher: this.#cipher,

@@ -2,7 +2,7 @@ import type { SwimMembership } from '../../../cluster/membership/swim-membership
 import type { Member, MemberEvent } from '../../../cluster/membership/api.js';
 
 /** The checker's view of one process of a node. Tests substitute a broken one to verify that the checker detects it. */
-export interface Watched {
+export interface WatchedMembership {
   readonly self: Member;
   /** True from when the node is up until it begins to leave. */
   readonly isUp: boolean;
@@ -17,7 +17,7 @@ export interface Watched {
 }
 
 /** Adapts a production membership for the checker. */
-export function watchedOf(membership: SwimMembership): Watched {
+export function watchedOf(membership: SwimMembership): WatchedMembership {
   const { swim: machine } = membership;
   return {
     get self() {

@@ -7,7 +7,7 @@ export interface NodeView {
 }
 
 /** Each node must see exactly the nodes of `names` as alive. */
-export function findViewFaults(names: readonly string[], views: readonly NodeView[]): string[] {
+export function findViewErrors(names: readonly string[], views: readonly NodeView[]): string[] {
   return views.flatMap(({ name, members }) => {
     const alive = members.filter(({ status }) => status === 'alive').map((member) => member.name);
     if (isEachOnce(names, alive)) return [];
@@ -16,14 +16,14 @@ export function findViewFaults(names: readonly string[], views: readonly NodeVie
 }
 
 /** A node must know exactly one instance of the service on each node. */
-export function findInstanceFaults(names: readonly string[], node: string, known: readonly string[]): string[] {
+export function findInstanceErrors(names: readonly string[], node: string, known: readonly string[]): string[] {
   return isEachOnce(names, known) ? [] : [`${node} knows ${known.join()} as instances`];
 }
 
-/** Each node must receive the event exactly once. `gotBy` has the node name of each delivery. */
-export function findEventFaults(names: readonly string[], from: string, gotBy: readonly string[]): string[] {
+/** Each node must receive the event exactly once. `receivedBy` has the node name of each delivery. */
+export function findEventErrors(names: readonly string[], from: string, receivedBy: readonly string[]): string[] {
   return names.flatMap((name) => {
-    const times = gotBy.filter((one) => one === name).length;
+    const times = receivedBy.filter((one) => one === name).length;
     return times === 1 ? [] : `${name} got the event of ${from} ${times} times`;
   });
 }

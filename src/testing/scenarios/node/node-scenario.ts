@@ -4,7 +4,7 @@ import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
 import { ChaosRun } from '../../chaos-run.js';
-import { findEventFaults, findInstanceFaults, findViewFaults } from './node-checker.js';
+import { findEventErrors, findInstanceErrors, findViewErrors } from './node-checker.js';
 
 /**
  * Runs complete nodes under faults, followed by a fault-free period. All nodes must then see the same members, be able
@@ -23,7 +23,7 @@ const echoService: ServiceContract<EchoMethods> = defineService('sim.echo', {
   methods: { echo: call<string, string>({ idempotent: true }) },
 });
 
-const counted = ['starts', 'kills', 'partitions', 'stalls', 'losses', 'clocksSetBack', 'calls', 'events'];
+const counterNames = ['starts', 'kills', 'partitions', 'stalls', 'losses', 'clocksSetBack', 'calls', 'events'];
 const chaosSteps = 12;
 const healMaxMs = 90_000;
 const linkedMaxMs = 30_000;
@@ -36,7 +36,7 @@ class NodeRun {
   constructor(seed: number) {
     const count = 3 + (seed % 3);
     this.#names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
-    this.#run = new ChaosRun(seed, this.#names, counted);
+    this.#run = new ChaosRun(seed, this.#names, counterNames);
     // Every fourth seed uses a static list of nodes instead of gossip.
     const nodes = this.#names.map((name) => ({ name, address: `${name}:7700` }));
     this.#options = seed % 4 === 3 ? { nodes } : {};
@@ -44,7 +44,7 @@ class NodeRun {
 
   async run(): Promise<SimOutcome> {
     for (const name of this.#names) await this.#start(name);
-    for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
+    for (let step = 0; step < chaosSteps; step += 1) await this.#injectFault();
     await this.#run.heal((name) => this.#start(name));
     await this.#check();
     const stops = this.#run.cluster.running.length;
@@ -58,7 +58,7 @@ class NodeRun {
     await this.#run.attempt(`start of ${name}`, started, 30_000);
   }
 
-  async #disturb(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const { cluster, random, missing } = this.#run;
     const { network } = cluster;
     const name = pickRandom(random, cluster.running);
@@ -81,30 +81,30 @@ class NodeRun {
   }
 
   async #check(): Promise<void> {
-    const viewFaults = (): string[] =>
-      findViewFaults(
+    const viewErrors = (): string[] =>
+      findViewErrors(
         this.#names,
         this.#nodes().map((node) => ({ name: node.name, members: node.members() })),
       );
-    const instanceFaults = (): string[] =>
+    const instanceErrors = (): string[] =>
       this.#nodes().flatMap(({ name, rpc }) =>
-        findInstanceFaults(
+        findInstanceErrors(
           this.#names,
           name,
           rpc.instances('sim.echo').map(({ node }) => node),
         ),
       );
-    if (!(await this.#becomesRight(viewFaults, healMaxMs)) || !(await this.#becomesRight(instanceFaults, 15_000))) {
+    if (!(await this.#awaitNoErrors(viewErrors, healMaxMs)) || !(await this.#awaitNoErrors(instanceErrors, 15_000))) {
       return;
     }
     for (const from of this.#nodes()) for (const to of this.#names) await this.#checkCall(from, to);
     for (const from of this.#nodes()) await this.#checkEvent(from);
   }
 
-  async #becomesRight(findFaults: () => string[], maxMs: number): Promise<boolean> {
-    const isRight = await this.#run.cluster.simulator.runUntil(() => findFaults().length === 0, maxMs);
-    if (!isRight) this.#run.violations.push(...findFaults());
-    return isRight;
+  async #awaitNoErrors(findErrors: () => string[], maxMs: number): Promise<boolean> {
+    const isCorrect = await this.#run.cluster.simulator.runUntil(() => findErrors().length === 0, maxMs);
+    if (!isCorrect) this.#run.violations.push(...findErrors());
+    return isCorrect;
   }
 
   /**
@@ -128,13 +128,13 @@ class NodeRun {
   async #checkEvent(from: ClusterNode): Promise<void> {
     this.#run.count('events');
     const topic = `/sim/check/${from.name}`;
-    const gotBy: string[] = [];
-    const subscriptions = this.#nodes().map((node) => node.bus.subscribe(topic, () => void gotBy.push(node.name)));
+    const receivedBy: string[] = [];
+    const subscriptions = this.#nodes().map((node) => node.bus.subscribe(topic, () => void receivedBy.push(node.name)));
     const ready = Promise.all(subscriptions.map((one) => one.ready({ scope: 'cluster', timeoutMs: 5000 })));
     await this.#run.attempt(`subscriptions to ${topic}`, ready, 6000);
     from.bus.publish(topic, { from: from.name });
     await this.#run.cluster.pass(1000);
-    this.#run.violations.push(...findEventFaults(this.#names, from.name, gotBy));
+    this.#run.violations.push(...findEventErrors(this.#names, from.name, receivedBy));
     for (const subscription of subscriptions) subscription.stop();
   }
 

@@ -8,7 +8,7 @@ import { PlacementChecker } from './placement-checker.js';
 import { addCount } from '../../sim-scenario.js';
 
 /** The configuration of a cluster in the placement scenario. */
-export interface ClusterKind {
+export interface PlacedClusterConfig {
   readonly isStrict: boolean;
   readonly copies: 2 | 3;
   /** True if the nodes have data directories. */
@@ -42,7 +42,7 @@ const allSlots = Array.from({ length: slots }, (_, slot) => slot);
 export class PlacedCluster {
   readonly sim: SimCluster;
   /** The configuration for nodes that start from now on. */
-  kind: ClusterKind;
+  kind: PlacedClusterConfig;
   readonly random: Random;
   readonly registry: MemoryRegistry;
   readonly checker: PlacementChecker;
@@ -52,7 +52,7 @@ export class PlacedCluster {
   expectsSuccess = false;
   readonly #wasStrict: boolean;
 
-  constructor(seed: number, kind: ClusterKind) {
+  constructor(seed: number, kind: PlacedClusterConfig) {
     this.sim = new SimCluster(seed, machines);
     this.kind = kind;
     this.#wasStrict = kind.isStrict;
@@ -146,12 +146,12 @@ export class PlacedCluster {
    */
   async awaitStable(): Promise<void> {
     // After a partition, the last records are offered for merging within a second.
-    const calmMs = this.checker.isSplit ? 1500 : 200;
-    for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < calmMs;) {
+    const stableMs = this.checker.isSplit ? 1500 : 200;
+    for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < stableMs;) {
       await this.sim.pass(100);
       waitedMs += 100;
-      if (!this.#isCalm) sinceMs = waitedMs;
-      if (waitedMs < calmMaxMs) continue;
+      if (!this.#isStable) sinceMs = waitedMs;
+      if (waitedMs < stabilizeMaxMs) continue;
       const infos = Array.from(this.nodes, ([name, { placement }]) => [name, placement.info()]);
       throw new Error(`the cluster is not calm: ${JSON.stringify(infos)}`);
     }
@@ -161,16 +161,16 @@ export class PlacedCluster {
 
   /** Waits until each slot has an owner and up-to-date followers, even if the nodes define the role differently. */
   async awaitReplicated(): Promise<void> {
-    const isCopied = (): boolean => {
+    const isReplicated = (): boolean => {
       const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());
       const owned = infos.reduce((total, info) => total + info.owned, 0);
       return owned === slots && infos.every(({ incomplete }) => incomplete === 0);
     };
     await this.sim.pass(50);
-    await this.sim.until(isCopied, calmMaxMs);
+    await this.sim.until(isReplicated, stabilizeMaxMs);
   }
 
-  get #isCalm(): boolean {
+  get #isStable(): boolean {
     const { size } = this.nodes;
     const infos: RoleInfo[] = [];
     for (const [name, { placement, role }] of this.nodes) {
@@ -196,10 +196,10 @@ export class PlacedCluster {
     if (role.isStrict) this.checker.fenced(slot, name, role.tokenOf(slot));
     if (role.isPartial(slot)) this.count('partial');
     const old = role.read(key) ?? new Uint8Array(0);
-    const order = bytesToText(body);
-    if (order === 'read') return { answer: old };
-    if (order === 'delete') return { answer: old, change: { value: undefined } };
-    const value = textToBytes([...bytesToList(old), order].join());
+    const operation = bytesToText(body);
+    if (operation === 'read') return { answer: old };
+    if (operation === 'delete') return { answer: old, change: { value: undefined } };
+    const value = textToBytes([...bytesToList(old), operation].join());
     if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
     return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };
   }
@@ -210,4 +210,4 @@ export function bytesToList(bytes: Uint8Array): readonly number[] {
   return bytes.length === 0 ? [] : bytesToText(bytes).split(',').map(Number);
 }
 
-const calmMaxMs = 120_000;
+const stabilizeMaxMs = 120_000;

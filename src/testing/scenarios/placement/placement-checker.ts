@@ -7,12 +7,12 @@ export class PlacementChecker {
   /** True while each side of a partition may have its own owner of a slot. */
   isSplit = false;
   /** For each key, the numbers that any response has contained. */
-  readonly #shown = new Map<string, Set<number>>();
+  readonly #observed = new Map<string, Set<number>>();
   readonly #deleted = new Set<string>();
   readonly #refused = new Set<number>();
   readonly #tokens = new Map<number, { readonly token: number; readonly node: string }>();
   /** Slots of a strict role that may still have records from before the role became strict. */
-  #changing = new Set<number>();
+  #transitioningSlots = new Set<number>();
   readonly #now: () => number;
 
   constructor(now: () => number) {
@@ -20,21 +20,21 @@ export class PlacementChecker {
   }
 
   get keys(): readonly string[] {
-    return [...this.#shown.keys(), ...this.#deleted];
+    return [...this.#observed.keys(), ...this.#deleted];
   }
 
   /** Records the start of a call. Pass the list in its response to the returned function. */
   begin(key: string): (numbers: readonly number[]) => void {
-    const shown = this.#shown.get(key) ?? new Set<number>();
+    const observed = this.#observed.get(key) ?? new Set<number>();
     const wasDeleted = this.#deleted.has(key);
-    if (!wasDeleted) this.#shown.set(key, shown);
-    const before = [...shown];
+    if (!wasDeleted) this.#observed.set(key, observed);
+    const before = [...observed];
     const wasSplit = this.isSplit;
     return (numbers) => {
       const seen = new Set(numbers);
       if (seen.size < numbers.length) this.fail(`a change of ${key} counted twice`);
       if (numbers.some((number) => this.#refused.has(number))) this.fail(`${key} has a change that did not run`);
-      for (const number of numbers) shown.add(number);
+      for (const number of numbers) observed.add(number);
       if (wasSplit || this.isSplit) return;
       const missing = before.filter((number) => !seen.has(number));
       if (missing.length > 0) this.fail(`${key} lacks ${missing.slice(0, 5).join()}`);
@@ -44,7 +44,7 @@ export class PlacementChecker {
 
   /** Records the start of a deletion. Call the returned function if the deletion found the record and was confirmed. */
   beginDeletion(key: string): () => void {
-    this.#shown.delete(key);
+    this.#observed.delete(key);
     return () => void this.#deleted.add(key);
   }
 
@@ -74,12 +74,12 @@ export class PlacementChecker {
    * confirmed a change.
    */
   wasNonStrict(slots: readonly number[]): void {
-    this.#changing = new Set(slots);
+    this.#transitioningSlots = new Set(slots);
   }
 
   /** Records that a slot has completed its transition to strict mode. */
   becameStrict(slot: number): void {
-    this.#changing.delete(slot);
+    this.#transitioningSlots.delete(slot);
   }
 
   /**
@@ -87,12 +87,12 @@ export class PlacementChecker {
    * mode in the latest definition of the role.
    */
   merged(key: string, slot: number, mode: { readonly isStrict: boolean; readonly wantsStrict: boolean }): void {
-    const isAllowed = mode.wantsStrict ? this.#changing.has(slot) : !mode.isStrict;
+    const isAllowed = mode.wantsStrict ? this.#transitioningSlots.has(slot) : !mode.isStrict;
     if (!isAllowed) this.fail(`the strict key ${key} was merged`);
   }
 
-  fail(text: string): void {
-    if (this.faults.length < faultsMax) this.faults.push(`at ${this.#now().toFixed(0)} ms: ${text}`);
+  fail(message: string): void {
+    if (this.faults.length < faultsMax) this.faults.push(`at ${this.#now().toFixed(0)} ms: ${message}`);
   }
 }
 

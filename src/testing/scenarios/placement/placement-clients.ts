@@ -64,30 +64,30 @@ export class PlacementClients {
     }
   }
 
-  async #use(node: PlacedNode, key: string, order: 'read' | number, repeat: boolean): Promise<boolean> {
-    const judge = this.#cluster.checker.begin(key);
-    const numbers = await this.#send(node, key, order, repeat);
-    if (numbers !== undefined) judge(numbers);
+  async #use(node: PlacedNode, key: string, operation: 'read' | number, repeat: boolean): Promise<boolean> {
+    const check = this.#cluster.checker.begin(key);
+    const numbers = await this.#send(node, key, operation, repeat);
+    if (numbers !== undefined) check(numbers);
     return numbers !== undefined;
   }
 
   async #send(
     node: PlacedNode,
     key: string,
-    order: string | number,
+    operation: string | number,
     repeat: boolean,
   ): Promise<readonly number[] | undefined> {
     const cluster = this.#cluster;
-    const wasGentle = cluster.expectsSuccess;
+    const expectedSuccess = cluster.expectsSuccess;
     try {
-      const answer = await node.placement.call({ role: roleName, key, body: textToBytes(String(order)), repeat });
+      const response = await node.placement.call({ role: roleName, key, body: textToBytes(String(operation)), repeat });
       cluster.count('answered');
-      return bytesToList(answer);
+      return bytesToList(response);
     } catch (cause) {
       const error = ClusterError.from(cause, 'internal');
       cluster.count(error.code);
-      if (error.ran === false && typeof order === 'number') cluster.checker.refused(order);
-      if (wasGentle && cluster.expectsSuccess) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
+      if (error.ran === false && typeof operation === 'number') cluster.checker.refused(operation);
+      if (expectedSuccess && cluster.expectsSuccess) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
       return undefined;
     }
   }

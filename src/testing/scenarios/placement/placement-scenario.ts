@@ -1,6 +1,6 @@
 import { findRandom } from '../../../base/random.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { type ClusterKind, PlacedCluster } from './placed-cluster.js';
+import { type PlacedClusterConfig, PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
 import { diskSchedules, schedules } from './placement-schedules.js';
 
@@ -18,7 +18,7 @@ export const placementScenario: SimScenario = {
 async function run(seed: number): Promise<SimOutcome> {
   const names = Object.keys(schedules);
   const first = names[seed % names.length] ?? '';
-  const kind = chooseKind(first, Math.floor(seed / names.length));
+  const kind = chooseConfig(first, Math.floor(seed / names.length));
   const cluster = new PlacedCluster(seed, kind);
   const { checker, random } = cluster;
   const clients = new PlacementClients(cluster);
@@ -48,7 +48,7 @@ async function run(seed: number): Promise<SimOutcome> {
   return toOutcome(cluster.sim.simulator, faults, cluster.counts);
 }
 
-function chooseKind(schedule: string, round: number): ClusterKind {
+function chooseConfig(schedule: string, round: number): PlacedClusterConfig {
   return {
     isStrict: round % 3 === 1 || schedule === 'sessionLost',
     copies: (round % 7) % 2 === 1 || schedule === 'twoFail' ? 3 : 2,

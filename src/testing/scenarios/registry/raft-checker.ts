@@ -24,12 +24,12 @@ export class RaftChecker {
 
   /** Checks an entry that a voter applies while it is in `term`. */
   applied(voter: string, term: number, index: number, entry: RaftEntry): void {
-    const text = entryToText(entry);
+    const formatted = entryToString(entry);
     const known = this.committed.get(index);
     if (known === undefined) {
-      this.committed.set(index, text);
+      this.committed.set(index, formatted);
       this.#committedIn.set(index, term);
-    } else if (known !== text) this.faults.push(`${voter} committed another entry ${index}`);
+    } else if (known !== formatted) this.faults.push(`${voter} committed another entry ${index}`);
   }
 
   /** Checks a vote that a voter sends, against the vote that is `stored` on its disk. */
@@ -42,17 +42,17 @@ export class RaftChecker {
     const known = this.leaders.get(term);
     if (known === undefined) this.leaders.set(term, voter);
     else if (known !== voter) this.faults.push(`${known} and ${voter} both led in term ${term}`);
-    for (const [index, text] of this.committed) {
+    for (const [index, formatted] of this.committed) {
       // A leader that won with delayed votes of an old term may miss entries committed since then. No voter follows
       // such a leader.
       if ((this.#committedIn.get(index) ?? 0) >= term) continue;
-      const isHere = index <= log.start || text.startsWith(`${log.termAt(index)} `);
+      const isHere = index <= log.start || formatted.startsWith(`${log.termAt(index)} `);
       if (!isHere) this.faults.push(`${voter} leads in term ${term} without the committed entry ${index}`);
     }
   }
 }
 
 /** Formats an entry as it is stored in `RaftChecker.committed`. */
-export function entryToText({ term, kind, data }: RaftEntry): string {
+export function entryToString({ term, kind, data }: RaftEntry): string {
   return `${term} ${kind} ${data.join(',')}`;
 }

@@ -12,7 +12,7 @@ import { type RaftEntry, type Voter, votersToBytes } from '../../../state/regist
 import { RaftMachine } from '../../../state/registry/machine/raft/raft-machine.js';
 import type { RaftMessage } from '../../../state/registry/machine/raft/raft-message.js';
 import { Simulator } from '../../simulator.js';
-import { entryToText, RaftChecker } from './raft-checker.js';
+import { entryToString, RaftChecker } from './raft-checker.js';
 
 /**
  * The simulated disk of a voter. A crash preserves its contents, and completes a random prefix of the pending writes.
@@ -42,7 +42,7 @@ export interface LabVoter extends Voter {
 }
 
 /** Faults of the network and the disks. The percentages are of all messages. */
-export interface LabWeather {
+export interface LabConditions {
   losePercent: number;
   repeatPercent: number;
   delayMaxMs: number;
@@ -65,7 +65,7 @@ export class RaftLab {
   readonly voters: LabVoter[] = [];
   readonly #checker = new RaftChecker();
   readonly faults: string[] = this.#checker.faults;
-  readonly conditions: LabWeather = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
+  readonly conditions: LabConditions = { losePercent: 0, repeatPercent: 0, delayMaxMs: 5, diskMaxMs: 3 };
   /** Connections that are cut, as `from>to`. */
   readonly cuts: Set<string> = new Set();
   readonly committed: ReadonlyMap<number, string> = this.#checker.committed;
@@ -131,7 +131,7 @@ export class RaftLab {
       { vote, snapshot, entries: [...entries] },
       this.simulator.now(),
     );
-    this.#wake(voter);
+    this.#flushAndSchedule(voter);
   }
 
   /** Kills the process of a voter. A random prefix of its pending writes reaches the disk. */
@@ -175,7 +175,7 @@ export class RaftLab {
   use<T>(voter: LabVoter | undefined, run: (machine: RaftMachine) => T): T | undefined {
     if (voter?.machine === undefined) return undefined;
     const result = run(voter.machine);
-    this.#wake(voter);
+    this.#flushAndSchedule(voter);
     return result;
   }
 
@@ -197,7 +197,7 @@ export class RaftLab {
   }
 
   /** Stores a snapshot of what a voter has applied. */
-  compact(voter: LabVoter, keptEntries = 0): void {
+  compact(voter: LabVoter, retainedEntries = 0): void {
     const { machine, disk } = voter;
     if (machine === undefined || machine.commit === machine.log.start) return;
     const { commit: index, log } = machine;
@@ -208,7 +208,7 @@ export class RaftLab {
       disk.entries = disk.entries.slice(index - start);
       disk.snapshot = snapshot;
     };
-    this.#store(voter, store, () => this.use(voter, (one) => one.compact(snapshot, keptEntries)));
+    this.#store(voter, store, () => this.use(voter, (one) => one.compact(snapshot, retainedEntries)));
   }
 
   #effects(voter: LabVoter): RaftEffects {
@@ -270,10 +270,10 @@ export class RaftLab {
     const target = this.voters.find(({ id }) => id === to);
     if (target === undefined || !this.filter(from.id, to, message)) return;
     const { losePercent, repeatPercent, delayMaxMs } = this.conditions;
-    const copies = this.#random.below(100) < repeatPercent ? 2 : 1;
-    for (let copy = 0; copy < copies; copy += 1) {
+    const deliveries = this.#random.below(100) < repeatPercent ? 2 : 1;
+    for (let delivery = 0; delivery < deliveries; delivery += 1) {
       if (this.#random.below(100) < losePercent) continue;
-      const delayMs = (this.#random.below(1000) / 1000) * delayMaxMs * (copy * 20 + 1);
+      const delayMs = (this.#random.below(1000) / 1000) * delayMaxMs * (delivery * 20 + 1);
       this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
         if (this.cuts.has(`${from.id}>${to}`)) return;
         this.#deliver(target, () =>
@@ -288,7 +288,7 @@ export class RaftLab {
     else run();
   }
 
-  #wake(voter: LabVoter): void {
+  #flushAndSchedule(voter: LabVoter): void {
     const { machine } = voter;
     if (machine === undefined) return;
     voter.cancelTimer?.();
@@ -299,7 +299,7 @@ export class RaftLab {
   }
 
   #apply(voter: LabVoter, index: number, entry: RaftEntry): void {
-    voter.applied.set(index, entryToText(entry));
+    voter.applied.set(index, entryToString(entry));
     this.#checker.applied(voter.id, voter.machine?.term ?? 0, index, entry);
   }
 

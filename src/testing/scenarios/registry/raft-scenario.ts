@@ -12,7 +12,7 @@ export const raftScenario: SimScenario = {
 
 const steps = 200;
 /** Range of the random number that selects a step's action. A higher value means more steps without a fault. */
-const calm = 60;
+const actionRange = 60;
 /** Time allowed for the group to settle: ten election timeouts. */
 const recoveryMs = 10_000;
 
@@ -20,7 +20,7 @@ export function runRaftSeed(seed: number): SimOutcome {
   const counts: Record<string, number> = {};
   const lab = new RaftLab(seed, [1, 3, 3, 5][seed % 4] ?? 3, { messageBytes: 2000 });
   const random = lab.simulator.random.fork('run');
-  const draw = new Drawer(lab, random, counts);
+  const actions = new RandomActions(lab, random, counts);
   Object.assign(lab.conditions, {
     losePercent: random.below(3) === 0 ? random.below(20) : 0,
     repeatPercent: random.below(3) === 0 ? 10 : 0,
@@ -30,7 +30,7 @@ export function runRaftSeed(seed: number): SimOutcome {
   // The group does not exist until its first entry is stored.
   if (!lab.until(() => isSettled(lab), recoveryMs)) lab.faults.push('the first leader did not come');
   for (let step = 0; step < steps; step += 1) {
-    draw.next();
+    actions.next();
     lab.run(random.below(300));
   }
   heal(lab);
@@ -62,11 +62,11 @@ function isSettled(lab: RaftLab): boolean {
 }
 
 /** Chooses and runs the random action of each step. */
-class Drawer {
+class RandomActions {
   readonly #lab: RaftLab;
   readonly #random: Random;
   readonly #counts: Record<string, number>;
-  #texts = 0;
+  #proposals = 0;
   #newcomers = 0;
 
   constructor(lab: RaftLab, random: Random, counts: Record<string, number>) {
@@ -76,10 +76,10 @@ class Drawer {
   }
 
   next(): void {
-    const kind = this.#random.below(calm);
+    const kind = this.#random.below(actionRange);
     const voter = this.#lab.voters[this.#random.below(this.#lab.voters.length)];
     if (voter === undefined) return;
-    for (let count = this.#random.below(4); count > 0; count -= 1) this.#lab.propose(`text ${(this.#texts += 1)}`);
+    for (let count = this.#random.below(4); count > 0; count -= 1) this.#lab.propose(`text ${(this.#proposals += 1)}`);
     if (kind < 4) this.#restart(voter);
     else if (kind < 6) this.#pause(voter);
     else if (kind < 9) this.#cut(voter);
@@ -98,8 +98,8 @@ class Drawer {
   }
 
   #pause(voter: LabVoter): void {
-    const still = this.#lab.voters.find(({ isPaused }) => isPaused);
-    if (still !== undefined && this.#random.below(3) > 0) this.#lab.resume(still);
+    const paused = this.#lab.voters.find(({ isPaused }) => isPaused);
+    if (paused !== undefined && this.#random.below(3) > 0) this.#lab.resume(paused);
     else if (voter.isPaused) this.#lab.resume(voter);
     else this.#count('pauses', () => this.#lab.pause(voter));
   }

@@ -53,7 +53,7 @@ export class RegistryChecker {
 
   /** Runs the final checks, and returns all violations. */
   judge(watches: readonly (readonly RegistryEvent[])[]): readonly string[] {
-    for (const events of watches) this.#judgeWatch(events);
+    for (const events of watches) this.#checkWatch(events);
     for (const [path, calls] of this.#calls) {
       // Writes without a response multiply the cost of the search. Try first without the writes that nobody observed,
       // which usually suffices.
@@ -69,7 +69,7 @@ export class RegistryChecker {
     return this.faults;
   }
 
-  #judgeWatch(events: readonly RegistryEvent[]): void {
+  #checkWatch(events: readonly RegistryEvent[]): void {
     const written = [...this.#revisions.values()];
     let last = 0;
     for (const event of events) {

@@ -166,11 +166,11 @@ export class RegistryLab {
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {
-    return this.simulator.settle(promise, patienceMs);
+    return this.simulator.settle(promise, waitMaxMs);
   }
 
   /** Waits for a condition, polling every 50 ms. Throws after `maxMs`. */
-  async until(condition: () => boolean, maxMs: number = patienceMs): Promise<void> {
+  async until(condition: () => boolean, maxMs: number = waitMaxMs): Promise<void> {
     for (let passedMs = 0; !condition(); passedMs += 50) {
       if (passedMs >= maxMs) throw new Error(`not within ${maxMs} ms: ${String(condition)}`);
       await this.simulator.runAsync(50);
@@ -183,4 +183,4 @@ export class RegistryLab {
   }
 }
 
-const patienceMs = 20_000;
+const waitMaxMs = 20_000;

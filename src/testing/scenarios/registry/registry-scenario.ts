@@ -2,7 +2,7 @@ import { must } from '../../../base/assert.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { pickRandom, type Random } from '../../../base/random.js';
 import { retryUntilAborted } from '../../../state/registry/client/waiting.js';
-import { soundDisk } from '../../sim-disk.js';
+import { healthyDisk } from '../../sim-disk.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { RegistryLab } from './registry-lab.js';
 import { RegistryLoad } from './registry-load.js';
@@ -44,9 +44,10 @@ class RegistryRun {
     partitions: (voter) =>
       this.#lab.network.faults.partition([voter, 'c0'], [...this.#machines.filter((name) => name !== voter), 'c1']),
     oneWayCuts: (voter) => {
-      const isDeaf = this.#random.below(2) === 0;
+      const isInbound = this.#random.below(2) === 0;
       for (const other of [...this.#machines, ...clients]) {
-        if (this.#random.below(3) > 0) this.#lab.network.faults.cut(isDeaf ? other : voter, isDeaf ? voter : other);
+        if (this.#random.below(3) > 0)
+          this.#lab.network.faults.cut(isInbound ? other : voter, isInbound ? voter : other);
       }
     },
     resets: (voter) => this.#lab.channels.reset(pickRandom(this.#random, [voter, ...clients]), false),
@@ -67,14 +68,14 @@ class RegistryRun {
   async run(): Promise<SimOutcome> {
     const lab = this.#lab;
     const load = new RegistryLoad(this.#random.fork('load'), 600);
-    await this.#disturb(load).catch((error: unknown) => lab.faults.push(errorText(error)));
-    for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskFault(name, error);
+    await this.#runWithFaults(load).catch((error: unknown) => lab.faults.push(errorText(error)));
+    for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskError(name, error);
     const faults = [...lab.faults, ...load.judge()];
     const counts = { ...this.#counts, ...load.counts, terms: lab.leaders.size };
     return toOutcome(lab.simulator, faults, counts);
   }
 
-  async #disturb(load: RegistryLoad): Promise<void> {
+  async #runWithFaults(load: RegistryLoad): Promise<void> {
     const lab = this.#lab;
     const random = this.#random;
     lab.network.faults.setEverywhere({ delayMaxMs: 1 + random.below(40) });
@@ -112,11 +113,11 @@ class RegistryRun {
       const [name, fault] = pickRandom(this.#random, Object.entries(this.#faults));
       addCount(this.#counts, name);
       fault(voter);
-    } else if (this.#losesDisk) this.#damage(voter);
+    } else if (this.#losesDisk) this.#corruptLog(voter);
     else this.#changeVoters(pickRandom(this.#random, [voter, 'spare']));
   }
 
-  #damage(voter: string): void {
+  #corruptLog(voter: string): void {
     if (this.#counts['damagedLogs'] !== undefined || !this.#lab.servers.has(voter)) return;
     this.#kill(voter, 'process');
     if (this.#lab.corrupt(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');
@@ -144,7 +145,7 @@ class RegistryRun {
     const { network } = this.#lab;
     network.faults.heal();
     for (const name of this.#machines) {
-      const { totalBytes } = soundDisk();
+      const { totalBytes } = healthyDisk();
       Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
       // Restart only killed voters. After a full or failing disk, a voter must recover without a restart.
       if (this.#down.delete(name)) this.#start(name);
@@ -153,12 +154,12 @@ class RegistryRun {
 
   #start(name: string): void {
     this.#lab.start(name).catch((error: unknown) => {
-      this.#expectDiskFault(name, error);
+      this.#expectDiskError(name, error);
       this.#kill(name, 'power');
     });
   }
 
-  #expectDiskFault(name: string, error: unknown): void {
+  #expectDiskError(name: string, error: unknown): void {
     if (!['disk-failed', 'disk-full'].includes(ClusterError.from(error, 'internal').code)) {
       this.#lab.faults.push(`${name}: ${errorText(error)}`);
     }

@@ -4,9 +4,9 @@ import type { AcceptChannel, Channel, ChannelListener, DialChannel } from '../..
 import type { SimNetwork } from '../../sim-network.js';
 
 /** Retransmission interval for messages that the network did not deliver. */
-const repeatMs = 300;
+const retransmitMs = 300;
 
-interface End {
+interface ChannelEnd {
   readonly host: string;
   listener: ChannelListener | undefined;
   /** Messages that this end has sent and the other end has not received yet. */
@@ -22,7 +22,7 @@ export class SimChannels {
   readonly servers: Map<string, AcceptChannel> = new Map();
   readonly #network: SimNetwork;
   /** Maps each open end to its peer. */
-  readonly #open = new Map<End, End>();
+  readonly #open = new Map<ChannelEnd, ChannelEnd>();
 
   constructor(network: SimNetwork) {
     this.#network = network;
@@ -30,8 +30,8 @@ export class SimChannels {
 
   dialFrom(host: string): DialChannel {
     return (address, listener) => {
-      const near: End = { host, listener, queue: [] };
-      const far: End = { host: address, listener: undefined, queue: [] };
+      const near: ChannelEnd = { host, listener, queue: [] };
+      const far: ChannelEnd = { host: address, listener: undefined, queue: [] };
       const channel = this.#channel(near, far);
       far.listener = this.servers.get(address)?.(this.#channel(far, near));
       if (far.listener === undefined) this.#send(far, near, 'close');
@@ -52,7 +52,7 @@ export class SimChannels {
     }
   }
 
-  #channel(own: End, other: End): Channel {
+  #channel(own: ChannelEnd, other: ChannelEnd): Channel {
     this.#open.set(own, other);
     return {
       send: (message) => (this.#open.has(own) ? this.#send(own, other, message) : undefined),
@@ -60,23 +60,23 @@ export class SimChannels {
     };
   }
 
-  #close(own: End, other: End): void {
+  #close(own: ChannelEnd, other: ChannelEnd): void {
     own.listener = undefined;
     if (this.#open.delete(own)) this.#send(own, other, 'close');
   }
 
-  #send(from: End, to: End, item: Uint8Array | 'close'): void {
-    if (from.queue.push(item) === 1) this.#carry(from, to);
+  #send(from: ChannelEnd, to: ChannelEnd, item: Uint8Array | 'close'): void {
+    if (from.queue.push(item) === 1) this.#transmit(from, to);
   }
 
-  #carry(from: End, to: End): void {
+  #transmit(from: ChannelEnd, to: ChannelEnd): void {
     const { simulator, faults } = this.#network;
     if (to.listener === undefined) return;
     // Use the delays of datagrams, because a cut stops a simulated connection in both directions. This way, a one-way
     // cut can deliver a request and hold its response.
     const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
-    simulator.setTimer(after(simulator.now(), delayMs ?? repeatMs), () => {
-      if (delayMs === undefined) this.#carry(from, to);
+    simulator.setTimer(after(simulator.now(), delayMs ?? retransmitMs), () => {
+      if (delayMs === undefined) this.#transmit(from, to);
       else {
         for (const item of from.queue.splice(0)) {
           this.#network.machine(to.host).loop.complete(() => this.#deliver(to, item));
@@ -85,7 +85,7 @@ export class SimChannels {
     });
   }
 
-  #deliver(to: End, item: Uint8Array | 'close'): void {
+  #deliver(to: ChannelEnd, item: Uint8Array | 'close'): void {
     const { listener } = to;
     if (item === 'close') {
       to.listener = undefined;

@@ -1,14 +1,14 @@
 import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
 
 /** The limits that the rollout must respect. */
-export interface RolloutPromises {
+export interface RolloutLimits {
   readonly atOnce: number;
   /** Time after which a device with an unfinished order no longer counts towards `atOnce`. */
   readonly timeoutMs: number;
 }
 
 /** The actual outcome for a device. `had` means that it had the target version from the start. */
-export type DeviceTruth = 'updated' | 'had' | 'failed';
+export type DeviceOutcome = 'updated' | 'had' | 'failed';
 
 /** Checks a rollout from the point of view of its devices, with no knowledge of its leaders. */
 export class RolloutChecker {
@@ -16,13 +16,13 @@ export class RolloutChecker {
   /** The largest number of devices that had an open order concurrently. */
   openMax = 0;
   repeats = 0;
-  readonly #promises: RolloutPromises;
+  readonly #limits: RolloutLimits;
   readonly #ids = new Map<string, string>();
   readonly #withProgress = new Set<string>();
   readonly #openSinceMs = new Map<string, number>();
 
-  constructor(promises: RolloutPromises) {
-    this.#promises = promises;
+  constructor(limits: RolloutLimits) {
+    this.#limits = limits;
   }
 
   /** The number of devices that received an order. */
@@ -31,7 +31,7 @@ export class RolloutChecker {
   }
 
   onOrder(device: string, id: string, nowMs: number): void {
-    const { atOnce, timeoutMs } = this.#promises;
+    const { atOnce, timeoutMs } = this.#limits;
     const known = this.#ids.get(device);
     if (this.#withProgress.has(device)) this.faults.push(`${device} got an order after its progress`);
     if (known !== undefined) {
@@ -61,19 +61,19 @@ export class RolloutChecker {
   checkDone(
     { state }: Pick<RolloutStatus, 'state'>,
     rows: readonly RolloutDevice[],
-    truths: ReadonlyMap<string, DeviceTruth>,
+    outcomes: ReadonlyMap<string, DeviceOutcome>,
   ): void {
     const states = new Map(rows.map((row) => [row.device, row.state]));
     if (state !== 'done') this.faults.push(`the rollout is ${state} and not done`);
     if (rows.length > states.size) this.faults.push('a device is listed twice');
-    for (const [device, truth] of truths) {
-      const shown = states.get(device) ?? 'missing';
-      if (truth === 'had' && this.#ids.has(device)) {
+    for (const [device, outcome] of outcomes) {
+      const reported = states.get(device) ?? 'missing';
+      if (outcome === 'had' && this.#ids.has(device)) {
         this.faults.push(`${device} got an order for a version that it had`);
       }
-      if (truth !== 'had' && !this.#ids.has(device)) this.faults.push(`${device} was forgotten`);
-      else if (shown !== (truth === 'failed' ? 'failed' : 'done')) {
-        this.faults.push(`${device} is ${shown}, but its truth is ${truth}`);
+      if (outcome !== 'had' && !this.#ids.has(device)) this.faults.push(`${device} was forgotten`);
+      else if (reported !== (outcome === 'failed' ? 'failed' : 'done')) {
+        this.faults.push(`${device} is ${reported}, but its truth is ${outcome}`);
       }
     }
   }

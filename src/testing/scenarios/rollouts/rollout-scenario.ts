@@ -3,12 +3,12 @@ import { pickRandom, type Random, shuffle } from '../../../base/random.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
-import { SimCluster, withCopies } from '../../sim-cluster.js';
+import { SimCluster, withReplication } from '../../sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { SimFleet } from '../devices/sim-fleet.js';
 import type { RolloutDevice, RolloutStatus } from '../../../features/rollouts/api.js';
-import { type DeviceTruth, RolloutChecker } from './rollout-checker.js';
-import { type UpdateHabit, UpdatingDevice } from './updating-device.js';
+import { type DeviceOutcome, RolloutChecker } from './rollout-checker.js';
+import { type UpdateBehaviour, UpdatingDevice } from './updating-device.js';
 
 /** The parameters of one run. */
 export interface RolloutPlan {
@@ -41,7 +41,7 @@ const timeoutMs = 90_000;
  * clocks of the nodes differ.
  */
 const deadlineSlackMs = 2000;
-const patienceMs = 600_000;
+const waitMaxMs = 600_000;
 
 class RolloutRun {
   readonly #plan: RolloutPlan;
@@ -55,7 +55,7 @@ class RolloutRun {
   readonly #counts: Record<string, number> = {};
 
   constructor(seed: number, plan: RolloutPlan) {
-    const { copies, ...plain } = withCopies(names);
+    const { copies, ...plain } = withReplication(names);
     this.#plan = plan;
     this.#cluster = new SimCluster(seed, names);
     this.#fleet = new SimFleet(this.#cluster);
@@ -93,12 +93,12 @@ class RolloutRun {
     const status = await this.#status();
     Object.assign(this.#counts, { done: status.devices.done, failed: status.devices.failed });
     if (isBadFirmware) return checker.checkHalted(status, firstWave);
-    const truthOf = (device: UpdatingDevice): DeviceTruth => {
+    const outcomeOf = (device: UpdatingDevice): DeviceOutcome => {
       if (had.has(device)) return 'had';
       return device.version === '2' ? 'updated' : 'failed';
     };
-    const truths = new Map(this.#devices.map((device) => [device.name, truthOf(device)]));
-    return checker.checkDone(status, await cluster.settle(this.#readRows()), truths);
+    const outcomes = new Map(this.#devices.map((device) => [device.name, outcomeOf(device)]));
+    return checker.checkDone(status, await cluster.settle(this.#readRows()), outcomes);
   }
 
   /** Creates and connects the devices. Returns those that stay offline at first. */
@@ -109,14 +109,14 @@ class RolloutRun {
       checker: this.#checker,
       pickNode: () => pickRandom(this.#random, [...this.#up]),
     };
-    const odd = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
-    const habits = Array.from({ length: devices }, (_, index): UpdateHabit => {
+    const unusual = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
+    const behaviours = Array.from({ length: devices }, (_, index): UpdateBehaviour => {
       if (isBadFirmware) return index % 5 === 0 ? 'fails' : 'quick';
-      return odd[index % Math.min(devices, 250)] ?? 'quick';
+      return unusual[index % Math.min(devices, 250)] ?? 'quick';
     });
     const absent: UpdatingDevice[] = [];
-    shuffle(this.#random, habits);
-    for (const [index, habit] of habits.entries()) {
+    shuffle(this.#random, behaviours);
+    for (const [index, habit] of behaviours.entries()) {
       const device = new UpdatingDevice(world, `lamp/l${index}`, habit, !isBadFirmware && index % 20 === 1 ? '2' : '1');
       this.#devices.push(device);
       if (!isBadFirmware && index % 20 === 2) absent.push(device);
@@ -146,12 +146,12 @@ class RolloutRun {
     // Cap the count, because some devices are offline or need no order. The rollout may also halt first.
     const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running') {
-      await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
+      await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : waitMaxMs);
     }
     const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
     addCount(this.#counts, how);
     this.#up.delete(node);
-    if (how === 'alone') await this.#killAlone(node);
+    if (how === 'alone') await this.#killIsolated(node);
     else if (how === 'power') cluster.failPower(node);
     else cluster.kill(node, how);
     for (const device of this.#devices) if (device.node === node) device.onNodeLost(500 + this.#random.below(5000));
@@ -160,7 +160,7 @@ class RolloutRun {
   }
 
   /** Isolates a node for a second and then kills it, so that the last messages of its devices reach no other node. */
-  async #killAlone(node: string): Promise<void> {
+  async #killIsolated(node: string): Promise<void> {
     const { faults } = this.#cluster.network;
     faults.partition([node], [...this.#up]);
     await this.#cluster.pass(1000);
@@ -174,7 +174,7 @@ class RolloutRun {
   }
 
   async #await(holds: (status: RolloutStatus) => boolean): Promise<void> {
-    for (let waitedMs = 0; waitedMs < patienceMs && !holds(await this.#status()); waitedMs += 5000) {
+    for (let waitedMs = 0; waitedMs < waitMaxMs && !holds(await this.#status()); waitedMs += 5000) {
       await this.#cluster.pass(5000);
     }
   }

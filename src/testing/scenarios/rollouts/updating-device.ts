@@ -9,7 +9,7 @@ import type { RolloutChecker } from './rollout-checker.js';
  * How a device handles an update. After its first progress event, `slow` is silent for a long time, and `hangs`
  * forever. `deaf` ignores its orders.
  */
-export type UpdateHabit = 'quick' | 'slow' | 'fails' | 'refuses' | 'hangs' | 'deaf';
+export type UpdateBehaviour = 'quick' | 'slow' | 'fails' | 'refuses' | 'hangs' | 'deaf';
 
 /** The environment that all devices of a simulation share. */
 export interface UpdateWorld {
@@ -30,7 +30,7 @@ export class UpdatingDevice {
   readonly name: string;
   /** The input of each order that the device has received. */
   readonly orders: unknown[] = [];
-  habit: UpdateHabit;
+  habit: UpdateBehaviour;
   version: string;
   node: string | undefined;
   readonly #world: UpdateWorld;
@@ -39,7 +39,7 @@ export class UpdatingDevice {
   /** The last event, until it is acknowledged. It is resent after a reconnect, like a QoS 1 message. */
   #event: object | undefined;
 
-  constructor(world: UpdateWorld, name: string, habit: UpdateHabit = 'quick', version = '1') {
+  constructor(world: UpdateWorld, name: string, habit: UpdateBehaviour = 'quick', version = '1') {
     this.#world = world;
     this.name = name;
     this.habit = habit;
@@ -68,7 +68,7 @@ export class UpdatingDevice {
       },
     });
     this.#handlers?.onSubscribe(`${this.name}/command/+`);
-    this.#say('report', { firmware: this.version });
+    this.#publish('report', { firmware: this.version });
     return this;
   }
 
@@ -83,7 +83,7 @@ export class UpdatingDevice {
     [this.#handlers, this.node] = [undefined, undefined];
     this.#later(pauseMs, () => {
       if (this.node === undefined) this.connect();
-      if (this.#event !== undefined) void this.#tell(this.#event);
+      if (this.#event !== undefined) void this.#sendEvent(this.#event);
     });
   }
 
@@ -91,13 +91,13 @@ export class UpdatingDevice {
     const { fleet, checker } = this.#world;
     const command: unknown = JSON.parse(bytesToText(payload));
     const [id, order] = [readField(command, 'id'), readField(command, 'input')];
-    if (topic.endsWith('/read')) return this.#say('reply', { id, output: { firmware: this.version } });
-    if (!topic.endsWith('/firmware')) return this.#say('reply', { id, error: 'unknown command' });
+    if (topic.endsWith('/read')) return this.#publish('reply', { id, output: { firmware: this.version } });
+    if (!topic.endsWith('/firmware')) return this.#publish('reply', { id, error: 'unknown command' });
     const orderId = String(readField(order, 'id'));
     this.orders.push(order);
     checker.onOrder(this.name, orderId, fleet.cluster.simulator.now());
     if (this.habit === 'deaf') return;
-    this.#say('reply', this.habit === 'refuses' ? { id, error: 'battery low' } : { id, output: null });
+    this.#publish('reply', this.habit === 'refuses' ? { id, error: 'battery low' } : { id, output: null });
     if (this.habit === 'refuses') checker.onEnd(this.name);
     else if (orderId !== this.#orderId) this.#update(orderId, String(readField(order, 'version')));
   }
@@ -105,19 +105,19 @@ export class UpdatingDevice {
   #update(id: string, version: string): void {
     const { checker } = this.#world;
     const { habit } = this;
-    const tell = (event: object): void => {
+    const reportProgress = (event: object): void => {
       checker.onProgress(this.name);
-      void this.#tell({ id, ...event });
+      void this.#sendEvent({ id, ...event });
     };
     this.#orderId = id;
-    this.#later(200, () => tell({ state: 'downloading', percent: 10 }));
+    this.#later(200, () => reportProgress({ state: 'downloading', percent: 10 }));
     if (habit === 'hangs') return;
     this.#later(habit === 'slow' ? slowMs : 600, () => {
       if (habit === 'fails') {
         checker.onEnd(this.name);
-        return tell({ state: 'failed', error: 'wrong checksum' });
+        return reportProgress({ state: 'failed', error: 'wrong checksum' });
       }
-      tell({ state: 'installing' });
+      reportProgress({ state: 'installing' });
       this.disconnect();
       this.#later(400, () => {
         [this.version, this.#event] = [version, undefined];
@@ -128,7 +128,7 @@ export class UpdatingDevice {
     });
   }
 
-  async #tell(event: object): Promise<void> {
+  async #sendEvent(event: object): Promise<void> {
     const handlers = this.#handlers;
     this.#event = event;
     const outcome = await handlers?.onMessage(this.#toMessage('event/firmware', event, 1));
@@ -139,7 +139,7 @@ export class UpdatingDevice {
     } else this.#event = undefined;
   }
 
-  #say(kind: string, value: unknown): void {
+  #publish(kind: string, value: unknown): void {
     void this.#handlers?.onMessage(this.#toMessage(kind, value, 0));
   }
 

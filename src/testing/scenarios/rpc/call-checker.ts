@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 
 /** The resources still in use when all calls should have ended. */
-export interface CallRemains {
+export interface CallLeftovers {
   /** Number of calls whose promise has not settled. */
   readonly open: number;
   readonly nodes: readonly { readonly name: string; readonly made: number; readonly served: number }[];
@@ -44,7 +44,7 @@ export class CallChecker {
     if (!(error instanceof ClusterError)) this.fail(`${kind} threw ${String(error)}`);
   }
 
-  checkLeftovers({ open, nodes, streams, itemsWithoutCredit }: CallRemains): void {
+  checkLeftovers({ open, nodes, streams, itemsWithoutCredit }: CallLeftovers): void {
     if (open > 0) this.fail(`${open} calls never settled`);
     for (const { name, made, served } of nodes) {
       if (made + served > 0) this.fail(`${name} still has ${made} calls made and ${served} served`);
@@ -55,7 +55,7 @@ export class CallChecker {
     if (itemsWithoutCredit > 0) this.fail('items were sent without credit');
   }
 
-  fail(text: string): void {
-    this.faults.push(`at ${this.#now()} ms: ${text}`);
+  fail(message: string): void {
+    this.faults.push(`at ${this.#now()} ms: ${message}`);
   }
 }

@@ -58,7 +58,7 @@ interface Job {
  * may remain open, and every node must be able to call every other.
  */
 export async function runRpcSeed(seed: number, options: RpcSeedOptions = {}): Promise<SimOutcome> {
-  const run = new SeedRun(seed, { nodes: 4, calls: 200, faults: 20, ...options });
+  const run = new RpcRun(seed, { nodes: 4, calls: 200, faults: 20, ...options });
   return run.run();
 }
 
@@ -68,7 +68,7 @@ const itemsMax = 64;
 /** Period over which calls and faults are spread. It is short, so that they overlap. */
 const runMs = 4000;
 
-class SeedRun {
+class RpcRun {
   readonly #simulator: Simulator;
   readonly #random: Random;
   readonly #cluster: MemoryRpc;
@@ -87,27 +87,27 @@ class SeedRun {
     this.#options = options;
     this.#names = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
     // Use the codec of complete nodes, so that its shape definitions are exposed to the faults too.
-    const made = { links: { silentMs: 600 }, codec: createMsgpackCodec() };
-    this.#cluster = new MemoryRpc(this.#simulator, this.#simulator.random, made);
+    const clusterOptions = { links: { silentMs: 600 }, codec: createMsgpackCodec() };
+    this.#cluster = new MemoryRpc(this.#simulator, this.#simulator.random, clusterOptions);
   }
 
   async run(): Promise<SimOutcome> {
     for (const name of this.#names) await this.#startNode(name);
     await this.#simulator.runAsync(200);
-    this.#plan(this.#options.calls, () => this.#callSomething());
-    this.#plan(this.#options.faults, () => this.#breakSomething());
+    this.#schedule(this.#options.calls, () => this.#makeRandomCall());
+    this.#schedule(this.#options.faults, () => this.#injectRandomFault());
     await this.#simulator.runAsync(runMs);
     this.#healAll();
     await this.#simulator.runUntil(() => this.#open === 0, 30_000);
     await this.#simulator.runAsync(5000);
-    this.#checkQuiet();
+    this.#checkNoLeaks();
     await this.#checkWorks();
     await this.#cluster.stop();
     await this.#simulator.runAsync(100);
     return toOutcome(this.#simulator, this.#checker.faults, this.#outcomes);
   }
 
-  #plan(count: number, act: () => void): void {
+  #schedule(count: number, act: () => void): void {
     for (let index = 0; index < count; index += 1) this.#later(this.#random.below(runMs), act);
   }
 
@@ -142,7 +142,7 @@ class SeedRun {
     }
   }
 
-  #callSomething(): void {
+  #makeRandomCall(): void {
     const name = findRandom(this.#random, [...this.#clients.keys()]);
     const client = name === undefined ? undefined : this.#clients.get(name);
     if (client === undefined) return;
@@ -205,7 +205,7 @@ class SeedRun {
     );
   }
 
-  #breakSomething(): void {
+  #injectRandomFault(): void {
     const [left, right] = [pickRandom(this.#random, this.#names), pickRandom(this.#random, this.#names)];
     if (left === right) return;
     const { hub } = this.#cluster;
@@ -256,7 +256,7 @@ class SeedRun {
     }
   }
 
-  #checkQuiet(): void {
+  #checkNoLeaks(): void {
     const { hub } = this.#cluster;
     const nodes = Array.from(this.#cluster.nodes, ([name, { rpc }]) => ({ name, ...rpc.inFlight }));
     this.#checker.checkLeftovers({

@@ -5,8 +5,8 @@ import { RuleMachine } from '../../../features/rules/machine/rule-machine.js';
 import type { RulePlan } from '../../../features/rules/machine/rule-plan.js';
 import {
   type ActionRun,
-  copiedMs,
-  hasWaited,
+  replicationMaxMs,
+  wasDelayed,
   isLostWith,
   latestMs,
   type Outage,
@@ -17,7 +17,7 @@ import {
 } from './rule-history.js';
 
 /** The state of the key on one side of a partition, or in the whole cluster if there is none. */
-interface Half {
+interface SideState {
   readonly state: KeyState;
   /**
    * Index in `runs` of the last run matched on this side. Outputs start in order, so the next one must come after it.
@@ -33,9 +33,9 @@ interface Half {
 interface Replay {
   /** Index of the next event in `taken`. */
   readonly next: number;
-  readonly main: Half;
+  readonly main: SideState;
   /** The isolated side, which exists only during a partition. */
-  readonly apart: Half | undefined;
+  readonly apart: SideState | undefined;
   /** Set once the sides have merged: the earliest time for the merge's outputs, which is the start of the partition. */
   readonly mergedMs: number | undefined;
   /** Indexes in `runs` of the runs matched so far. */
@@ -64,7 +64,7 @@ export class KeyReplay {
   /** Outputs of the model's last step, until `#match` consumes them. */
   readonly #outputs: unknown[] = [];
   /** The reason why the search path that got furthest failed. */
-  #fault = { progress: -1, text: 'the halves of the partition do not become one again' };
+  #bestFailure = { progress: -1, text: 'the halves of the partition do not become one again' };
 
   /** `history` must contain only this key, and no repeated action runs. */
   constructor(plan: RulePlan, key: string, history: RuleHistory) {
@@ -100,7 +100,7 @@ export class KeyReplay {
         open.push(...this.#fire(replay, side), ...this.#take(replay, side));
       }
     }
-    return this.#fault.text;
+    return this.#bestFailure.text;
   }
 
   #isComplete(replay: Replay): boolean {
@@ -124,7 +124,7 @@ export class KeyReplay {
         taken !== undefined &&
         dead.includes(taken.owner) &&
         taken.takenMs <= fromMs &&
-        taken.takenMs >= fromMs - copiedMs,
+        taken.takenMs >= fromMs - replicationMaxMs,
     );
     return isLost ? [{ ...replay, next: replay.next + 1 }] : [];
   }
@@ -132,47 +132,51 @@ export class KeyReplay {
   /** Feeds the next event to one side, if it may be processed there now. */
   #take(replay: Replay, side: Side): Replay[] {
     const taken = this.#history.taken[replay.next];
-    const half = replay[side];
-    if (taken === undefined || half === undefined || this.#isMergeDue(replay, taken.takenMs)) return [];
+    const sideState = replay[side];
+    if (taken === undefined || sideState === undefined || this.#isMergeDue(replay, taken.takenMs)) return [];
     if (side === 'apart' && taken.owner !== this.#partition?.apart) return [];
     const { value, sentMs } = taken.event;
     const index = this.#history.sent.indexOf(taken.event);
-    if (half.counted.includes(index)) {
+    if (sideState.counted.includes(index)) {
       return this.#fail(replay, `the event ${this.#describe(value, sentMs)} counts twice`);
     }
-    const eventMs = Math.max(Math.floor(taken.arrivedMs), half.state.usedMs);
-    const dueMs = this.#machine.dueMs(half.state);
+    const eventMs = Math.max(Math.floor(taken.arrivedMs), sideState.state.usedMs);
+    const dueMs = this.#machine.dueMs(sideState.state);
     if (dueMs < eventMs - tieMs) return [];
-    const state = copyState(half.state);
+    const state = copyState(sideState.state);
     const event = { topic: '', value, headers: {}, source: '', captures: {}, variables: undefined };
     this.#machine.take(state, event, Math.min(eventMs, dueMs - 1));
     // A blank key with no timer is not stored, so the time of its last event is forgotten too.
     if (state.isBlank && this.#machine.dueMs(state) === Infinity) state.usedMs = 0;
-    const counted = [...half.counted, index];
-    return this.#match({ ...replay, next: replay.next + 1, [side]: { ...half, state, counted } }, side, sentMs);
+    const counted = [...sideState.counted, index];
+    return this.#match({ ...replay, next: replay.next + 1, [side]: { ...sideState, state, counted } }, side, sentMs);
   }
 
   /** Fires the next timer of one side, if it may come before the next event. */
   #fire(replay: Replay, side: Side): Replay[] {
-    const half = replay[side];
-    if (half === undefined) return [];
+    const sideState = replay[side];
+    if (sideState === undefined) return [];
     // An old event can open a window that is due immediately. The alarms that a merge has ended are also announced
     // immediately.
-    const { usedMs, ended } = half.state;
-    const dueMs = Math.max(this.#machine.dueMs(half.state), usedMs, ended === undefined ? 0 : (replay.mergedMs ?? 0));
+    const { usedMs, ended } = sideState.state;
+    const dueMs = Math.max(
+      this.#machine.dueMs(sideState.state),
+      usedMs,
+      ended === undefined ? 0 : (replay.mergedMs ?? 0),
+    );
     const waiting = this.#history.taken
       .slice(replay.next)
       .find(({ owner }) => replay.apart === undefined || side === 'main' || owner === this.#partition?.apart);
-    const untilMs = waiting === undefined ? this.#history.endMs : this.#timersUntilMs(waiting, half.state);
+    const untilMs = waiting === undefined ? this.#history.endMs : this.#timersUntilMs(waiting, sideState.state);
     if (ended === undefined && (dueMs > untilMs || this.#isMergeDue(replay, dueMs))) return [];
-    const state = copyState(half.state);
+    const state = copyState(sideState.state);
     this.#machine.advance(state, dueMs);
-    return this.#match({ ...replay, [side]: { ...half, state } }, side, dueMs);
+    return this.#match({ ...replay, [side]: { ...sideState, state } }, side, dueMs);
   }
 
   /** Returns the time up to which timers may fire before this event. */
   #timersUntilMs(taken: TakenEvent, { usedMs }: KeyState): number {
-    return Math.max(hasWaited(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
+    return Math.max(wasDelayed(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
   }
 
   /**
@@ -184,8 +188,8 @@ export class KeyReplay {
     const fromMs = this.#partition?.fromMs;
     if (fromMs === undefined || replay.apart !== undefined || replay.mergedMs !== undefined) return [];
     const [beforeMs, afterMs] = [taken[replay.next - 1]?.takenMs ?? 0, taken[replay.next]?.takenMs ?? Infinity];
-    if (beforeMs > fromMs + tieMs || afterMs < fromMs - copiedMs) return [];
-    if (this.#machine.dueMs(replay.main.state) < fromMs - copiedMs) return [];
+    if (beforeMs > fromMs + tieMs || afterMs < fromMs - replicationMaxMs) return [];
+    if (this.#machine.dueMs(replay.main.state) < fromMs - replicationMaxMs) return [];
     // Both sides continue a schedule. A blank state has no schedule, and would end it by winning the merge.
     if (this.#machine.plan.nextAt !== undefined) return [{ ...replay, apart: replay.main }];
     const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [], isPartial: true };
@@ -200,9 +204,9 @@ export class KeyReplay {
     // If all events went to the main side, the merged state must include every one of them.
     const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
-    const merge = (newest: Half, other: Half): Replay[] => {
-      if (this.#isOnlyWhole(other, newest)) return [];
-      if (!this.#isOnlyWhole(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
+    const merge = (newest: SideState, other: SideState): Replay[] => {
+      if (this.#isOnlyComplete(other, newest)) return [];
+      if (!this.#isOnlyComplete(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
       const state = copyState(newest.state);
       mergeAlarms(state, other.state);
       const counted = hasBothSent ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
@@ -214,7 +218,7 @@ export class KeyReplay {
   /**
    * True if the first side must win the merge, whichever has the newest event, because only it has the complete state.
    */
-  #isOnlyWhole({ state }: Half, other: Half): boolean {
+  #isOnlyComplete({ state }: SideState, other: SideState): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
     return isStored && other.isPartial === true && needsHistory(this.#machine.plan);
   }
@@ -234,14 +238,18 @@ export class KeyReplay {
 
   #matchOne(replay: Replay, side: Side, output: unknown, dueMs: number): Replay[] {
     const { runs, outages } = this.#history;
-    const half = replay[side] ?? replay.main;
+    const sideState = replay[side] ?? replay.main;
     const untilMs = latestMs(outages, dueMs);
     const matches: Replay[] = [];
     for (const [index, run] of runs.entries()) {
-      if (index <= half.lastRun || run.atMs <= dueMs - 100 || run.atMs > untilMs) continue;
-      if (meaningOf(run.output) !== meaningOf(output)) continue;
+      if (index <= sideState.lastRun || run.atMs <= dueMs - 100 || run.atMs > untilMs) continue;
+      if (normalize(run.output) !== normalize(output)) continue;
       const explained = [...new Set([...replay.explained, index])].toSorted((left, right) => left - right);
-      matches.push({ ...replay, explained, [side]: { ...half, lastRun: index, state: withAlarmId(half.state, run) } });
+      matches.push({
+        ...replay,
+        explained,
+        [side]: { ...sideState, lastRun: index, state: withAlarmId(sideState.state, run) },
+      });
     }
     if (matches.length > 0) return matches.toReversed();
     const next = runs.find((_run, index) => !replay.explained.includes(index));
@@ -251,12 +259,12 @@ export class KeyReplay {
 
   #fail({ next, explained }: Replay, text: string): Replay[] {
     const progress = next + explained.length;
-    if (progress > this.#fault.progress) this.#fault = { progress, text };
+    if (progress > this.#bestFailure.progress) this.#bestFailure = { progress, text };
     return [];
   }
 
   #describe(value: unknown, atMs: number): string {
-    return `${meaningOf(value)} at ${Math.round(atMs - this.#history.startMs)} ms`;
+    return `${normalize(value)} at ${Math.round(atMs - this.#history.startMs)} ms`;
   }
 }
 
@@ -271,7 +279,7 @@ function copyState(state: KeyState): KeyState {
 }
 
 /** Serializes an output without the fields that depend on the owner's clock. */
-function meaningOf(output: unknown): string {
+function normalize(output: unknown): string {
   return JSON.stringify(output, (name, value: unknown) =>
     ['id', 'atMs', 'raisedMs'].includes(name) ? undefined : value,
   );

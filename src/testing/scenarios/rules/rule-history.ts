@@ -62,7 +62,7 @@ export const slackMs = 300;
 export const tieMs = 30;
 
 /** Longest time for a change to reach the follower. */
-export const copiedMs = 200;
+export const replicationMaxMs = 200;
 
 /**
  * True if `node` may have lost an event that it received at `atMs`: it was dead, or died before its follower had the
@@ -70,12 +70,12 @@ export const copiedMs = 200;
  */
 export function isLostWith(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
   return outages.some(
-    ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - copiedMs && atMs <= untilMs,
+    ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - replicationMaxMs && atMs <= untilMs,
   );
 }
 
 /** True if the event was in flight while the node to which it was sent was slow. */
-export function hasWaited(outages: readonly Outage[], { event, takenMs }: TakenEvent): boolean {
+export function wasDelayed(outages: readonly Outage[], { event, takenMs }: TakenEvent): boolean {
   return outages.some(
     ({ slow, fromMs, untilMs }) => slow.includes(event.to ?? '') && takenMs >= fromMs && event.sentMs <= untilMs,
   );

@@ -3,7 +3,7 @@ import { type RulePlan, singleKey } from '../../../features/rules/machine/rule-p
 import { KeyReplay } from './key-replay.js';
 import {
   type ActionRun,
-  hasWaited,
+  wasDelayed,
   isLostWith,
   latestMs,
   type RuleHistory,
@@ -15,7 +15,7 @@ import {
  * For every key, compares the actions of a cluster with those of a single node that receives the same events and never
  * fails.
  */
-export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
+export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
   const { sent, taken, outages } = history;
   const runs = withoutRepetitions(history.runs);
   // Ids may repeat after a partition: both sides report the same clock-aligned window, each with its own events.
@@ -29,14 +29,14 @@ export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
       taken: taken.filter(({ event }) => event.key === key),
       runs: runs.filter((run) => run.key === key),
     };
-    const fault = findLateEvent(own) ?? new KeyReplay(plan, key, own).findError();
-    if (fault !== undefined) faults.push(`${key}: ${fault}`);
+    const error = findLateEvent(own) ?? new KeyReplay(plan, key, own).findError();
+    if (error !== undefined) faults.push(`${key}: ${error}`);
   }
   return faults;
 }
 
 /** The state that the cluster reports for a rule after it has recovered. */
-export interface RuleEnd {
+export interface RuleFinalState {
   /** The ids in the cluster's list of alarms. */
   readonly listed: readonly string[];
   /** The number of pending outputs and the last error of each running node. */
@@ -47,7 +47,7 @@ export interface RuleEnd {
  * Checks the final state: the alarm list matches the alarms that the actions announced, no output is pending, and no
  * action has failed.
  */
-export function findEndFaults(runs: readonly ActionRun[], { listed, nodes }: RuleEnd): string[] {
+export function findFinalStateErrors(runs: readonly ActionRun[], { listed, nodes }: RuleFinalState): string[] {
   const open = openAlarms(runs).join();
   const faults = nodes
     .filter(({ pending, error }) => pending !== 0 || error !== undefined)
@@ -69,8 +69,8 @@ function openAlarms(runs: readonly ActionRun[]): string[] {
 }
 
 function withoutRepetitions(runs: readonly ActionRun[]): ActionRun[] {
-  const texts = runs.map(({ id, output }) => JSON.stringify([id, output]));
-  return runs.filter((_run, index) => texts.indexOf(texts[index] ?? '') === index);
+  const serialized = runs.map(({ id, output }) => JSON.stringify([id, output]));
+  return runs.filter((_run, index) => serialized.indexOf(serialized[index] ?? '') === index);
 }
 
 function findSharedIds(runs: readonly ActionRun[]): string[] {
@@ -88,7 +88,7 @@ function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undef
   const held = taken.find(
     (one) =>
       one.arrivedMs > one.event.sentMs + tieMs &&
-      !hasWaited(outages, one) &&
+      !wasDelayed(outages, one) &&
       !isLostWith(outages, one.event.to, one.event.sentMs),
   );
   if (held !== undefined) return `${describe(held)} arrived too late`;

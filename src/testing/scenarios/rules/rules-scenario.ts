@@ -13,8 +13,8 @@ import type { RuleStep } from '../../../features/rules/api.js';
 import type { SimCluster } from '../../sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js';
-import { findEndFaults, findRuleFaults } from './rules-checker.js';
-import { SimRules, textToRules } from './sim-rules.js';
+import { findFinalStateErrors, findRuleErrors } from './rules-checker.js';
+import { SimRules, yamlToRules } from './sim-rules.js';
 
 /**
  * Runs a stateful rule on three nodes that fail, and compares it with the same rule on a single node that never fails.
@@ -46,7 +46,7 @@ const sums = 'aggregate: { sum: { sum: value.t }, all: { collect: value.n } }';
  * The rules under test. Events come at half seconds and timers fire at whole seconds, so network delay never decides
  * their order.
  */
-const ruleTexts = {
+const ruleSources = {
   hysteresis: `${keyed}alarm: { raise: value.t > 6, clear: value.t < 3, severity: { major: value.t > 8 } }`,
   hold: `${keyed}alarm: { raise: value.t > 2, for: 2500ms }`,
   silent: `${keyed}alarm: { silent: 1500ms }`,
@@ -59,12 +59,12 @@ const ruleTexts = {
 };
 
 /**
- * One run of the rules scenario. The seed selects one rule from `ruleTexts` and one failure from `failures`.
+ * One run of the rules scenario. The seed selects one rule from `ruleSources` and one failure from `failures`.
  *
  * Six devices publish through node `c` once a second. After a fault-free start, the run injects the failure, waits for
  * recovery, and lets the devices continue briefly. It records every event when it is sent, when it arrives and when an
- * owner processes it, every action run, and the duration and permitted effects of each outage. `findRuleFaults` then
- * checks this `RuleHistory` against a reference model, and `findEndFaults` checks the final alarm list.
+ * owner processes it, every action run, and the duration and permitted effects of each outage. `findRuleErrors` then
+ * checks this `RuleHistory` against a reference model, and `findFinalStateErrors` checks the final alarm list.
  */
 class RulesRun {
   readonly #failure: (typeof failures)[number];
@@ -87,14 +87,14 @@ class RulesRun {
   #sending: readonly string[] = devices;
 
   constructor(seed: number) {
-    const kinds = Object.entries(ruleTexts);
+    const kinds = Object.entries(ruleSources);
     const [kind, text] = must(kinds[seed % kinds.length], 'a rule');
     this.#kind = kind;
     this.#failure = failures[seed % failures.length] ?? 'kill';
     this.#sendingAtRisk = seed % 11 < 7 ? devices : devices.slice(4);
     const data = this.#failure === 'power' || seed % 7 === 0 ? { data: '/data' } : {};
     this.#rules = new SimRules(seed, names, {
-      node: { ...data, bus: { hooks: { onDeliver: (event) => this.#noteArrival(event) } } },
+      node: { ...data, bus: { hooks: { onDeliver: (event) => this.#recordArrival(event) } } },
       rules: () => this.#compiled,
       started: (name, runner) => this.#watchOwner(name, runner),
     });
@@ -102,7 +102,7 @@ class RulesRun {
     const { simulator, network } = this.#cluster;
     this.#random = simulator.random.fork('rules');
     // The rule's name includes the seed, because a different name places the slots on different nodes.
-    this.#compiled = textToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
+    this.#compiled = yamlToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
     const hasWrongClocks = !kind.startsWith('round') && this.#failure !== 'power' && this.#random.below(2) === 0;
     for (const [index, name] of hasWrongClocks ? names.entries() : []) {
       network.machine(name).loop.setWallClock(index * 3_600_000 + this.#random.below(1000));
@@ -123,7 +123,7 @@ class RulesRun {
     this.#sending = [];
     await this.#cluster.pass(2000);
     await this.#passUntil(700);
-    const faults = await this.#findFaults(startMs);
+    const faults = await this.#findErrors(startMs);
     const counts = {
       [this.#failure]: 1,
       events: this.#sent.length,
@@ -134,7 +134,7 @@ class RulesRun {
     return toOutcome(simulator, faults, counts);
   }
 
-  #noteArrival(event: BusEvent): BusEvent {
+  #recordArrival(event: BusEvent): BusEvent {
     const sent = event.topic.startsWith('/in/') ? this.#findSent(event.value) : undefined;
     if (sent !== undefined) this.#arrivedMs.set(sent, this.#cluster.simulator.wallMs());
     return event;
@@ -175,12 +175,14 @@ class RulesRun {
   async #fail(): Promise<void> {
     const victim = this.#random.below(2) === 0 ? 'a' : 'b';
     const kill = (name: string): Promise<void> =>
-      this.#during(name, async () => this.#cluster.kill(name, this.#failure === 'silent-kill' ? 'silent' : 'reset'));
+      this.#recordOutage(name, async () =>
+        this.#cluster.kill(name, this.#failure === 'silent-kill' ? 'silent' : 'reset'),
+      );
     if (this.#failure === 'join') {
       await this.#rules.start('b');
       return this.#cluster.pass(5500);
     }
-    if (!this.#failure.includes('kill')) return this.#during(victim, () => this.#disturb(victim));
+    if (!this.#failure.includes('kill')) return this.#recordOutage(victim, () => this.#disturb(victim));
     await kill(victim);
     if (this.#failure === 'two-kills') await kill(victim === 'a' ? 'b' : 'a');
     return undefined;
@@ -193,7 +195,7 @@ class RulesRun {
     // An isolated node takes over only after half a minute. Both sides then change keys, and a merge follows. Events
     // that the node forwards would not wait that long, so a long partition is used only for a node that receives no
     // events.
-    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findSink();
+    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findReceiver();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
       this.#sending = [];
@@ -227,9 +229,9 @@ class RulesRun {
    * Runs `fail`, waits for recovery, and records the `Outage`. Most failures are timed within milliseconds of events or
    * timers. Node `c` publishes, and the oldest node receives the events.
    */
-  async #during(victim: string, fail: () => Promise<void>): Promise<void> {
+  async #recordOutage(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
-    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findSink();
+    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
     if (isRisky) this.#sending = this.#sendingAtRisk;
@@ -244,13 +246,17 @@ class RulesRun {
     // others.
     const aloneMs = cluster.running.length === 1 ? 1000 : 0;
     const untilMs = Math.max(cluster.simulator.now() + aloneMs, fromMs + 500, leaseBackMs());
-    this.#outages.push({ fromMs: wallMs, untilMs: wallMs + untilMs - fromMs, ...this.#harmOf(victim, wasRemoved()) });
+    this.#outages.push({
+      fromMs: wallMs,
+      untilMs: wallMs + untilMs - fromMs,
+      ...this.#effectsOf(victim, wasRemoved()),
+    });
     await this.#rules.awaitStable();
     this.#sending = devices;
   }
 
   /** Returns the effects that this kind of failure may have, according to the table in the rules guide. */
-  #harmOf(victim: string, wasRemoved: boolean): Omit<Outage, 'fromMs' | 'untilMs'> {
+  #effectsOf(victim: string, wasRemoved: boolean): Omit<Outage, 'fromMs' | 'untilMs'> {
     const failure = this.#failure;
     const isCut = failure === 'cut' || failure === 'partition';
     const dead = failure.includes('kill') || wasRemoved ? [victim] : [];
@@ -273,7 +279,7 @@ class RulesRun {
   }
 
   /** Returns the node that will receive the next event. */
-  #findSink(): string | undefined {
+  #findReceiver(): string | undefined {
     return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
   }
 
@@ -311,19 +317,19 @@ class RulesRun {
     const timeMs = sentMs - 1000 * this.#random.below(4);
     const value = { n: this.#sent.length + 1, t: this.#random.below(10), timeMs };
     // A rule with `at` has no events.
-    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findSink() });
+    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findReceiver() });
     this.#cluster.node('c').bus.publish(`/in/${device}`, value);
   }
 
-  async #findFaults(startMs: number): Promise<string[]> {
+  async #findErrors(startMs: number): Promise<string[]> {
     const cluster = this.#cluster;
     const seen = { sent: this.#sent, taken: this.#taken, runs: this.#runs, outages: this.#outages };
-    const faults = findRuleFaults(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
+    const faults = findRuleErrors(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
     const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
     const nodes = cluster.running
       .flatMap((name) => this.#rules.runner(name).stats())
       .map(({ lastError, state }) => ({ pending: state?.pending, error: lastError?.message }));
-    faults.push(...findEndFaults(this.#runs, { listed: alarms.map(({ id }) => id), nodes }));
+    faults.push(...findFinalStateErrors(this.#runs, { listed: alarms.map(({ id }) => id), nodes }));
     const times = this.#outages
       .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs - startMs)} to ${Math.round(untilMs - startMs)} ms`)
       .join();

@@ -12,7 +12,7 @@ import type { RuleSteps } from '../../../features/rules/api.js';
 import { SimCluster } from '../../sim-cluster.js';
 
 /** Compiles rules from YAML. Throws if they are invalid. */
-export function textToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {
+export function yamlToRules(text: string, clock: Clock, steps: RuleSteps = {}): readonly CompiledRule[] {
   const compiled = compileRules([{ file: 'rules.yaml', text }], clock, { steps });
   if (compiled.kind === 'faulty') throw combineRuleFileErrors(compiled.faults);
   return compiled.rules;
@@ -70,13 +70,13 @@ export class SimRules {
 
   /** Advances simulated time until each slot has one owner and an up-to-date follower. */
   async awaitStable(): Promise<void> {
-    for (let step = 0; step === 0 || !this.#isCalm(); step += 1) {
+    for (let step = 0; step === 0 || !this.#isStable(); step += 1) {
       assert(step < 1200, 'rules that are calm within two minutes');
       await this.cluster.pass(100);
     }
   }
 
-  #isCalm(): boolean {
+  #isStable(): boolean {
     const infos = this.cluster.running.flatMap((name) => this.#started.get(name)?.placement.info() ?? []);
     const ownedOf = (role: string): number =>
       infos.reduce((sum, info) => sum + (info.role === role ? info.owned : 0), 0);

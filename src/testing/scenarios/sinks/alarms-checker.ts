@@ -10,13 +10,13 @@ export interface DeviceReports {
  * Checks that each alarm changes exactly when the acknowledged reports of its device do. `changes` has the device name
  * of each alarm change.
  */
-export function findAlarmFaults(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
+export function findAlarmErrors(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
   return devices.flatMap(({ name, acknowledged, openCount }) => {
-    const due = acknowledged.filter((isHot, at) => isHot !== (acknowledged[at - 1] ?? false)).length;
+    const expected = acknowledged.filter((isHot, at) => isHot !== (acknowledged[at - 1] ?? false)).length;
     const count = changes.filter((device) => device === name).length;
-    if (count < due) return `the alarm of ${name} has missed ${due - count} of ${due} changes`;
-    return count > due + openCount
-      ? `the alarm of ${name} has changed ${count} times, and its reports ${due} times`
+    if (count < expected) return `the alarm of ${name} has missed ${expected - count} of ${expected} changes`;
+    return count > expected + openCount
+      ? `the alarm of ${name} has changed ${count} times, and its reports ${expected} times`
       : [];
   });
 }

@@ -4,14 +4,14 @@ import { readField } from '../../../base/errors.js';
 import { pickRandom, type Random } from '../../../base/random.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
-import { SimRules, textToRules } from '../rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../rules/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
 import { jumpClock } from '../../chaos-run.js';
 import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
-import { withCopies } from '../../sim-cluster.js';
+import { withReplication } from '../../sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
-import { findAlarmFaults } from './alarms-checker.js';
+import { findAlarmErrors } from './alarms-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
 /** Sends reports, most of which change nothing, to an alarm rule on three nodes with replication. */
@@ -27,7 +27,7 @@ const names = ['a', 'b', 'c'];
 const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'clock', ...diskOutages, ...grayFailures] as const;
 const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
 const senders = 6;
-const patienceMs = 8000;
+const ackTimeoutMs = 8000;
 
 interface Report {
   readonly isHot: boolean;
@@ -56,8 +56,8 @@ class AlarmsRun {
   constructor(seed: number) {
     this.#seed = seed;
     this.#rules = new SimRules(seed, names, {
-      rules: (clock) => textToRules(`${rule}\n---${boilerRule}`, clock),
-      node: withCopies(names),
+      rules: (clock) => yamlToRules(`${rule}\n---${boilerRule}`, clock),
+      node: withReplication(names),
     });
     this.#fleet = new SimFleet(this.#rules.cluster, createTimedProtocol());
     this.#rules.cluster.doubtsJumps = true;
@@ -72,17 +72,17 @@ class AlarmsRun {
     const sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
     const boilers = new SimBoilers(this.#fleet, () => [...this.#ready]);
     await cluster.pass(4000);
-    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    for (const [index, name] of names.entries()) await this.#injectFault(name, this.#seed + index);
     this.#isSending = false;
     await cluster.settle(sending);
     await boilers.stop();
-    const ofBoilers = await boilers.check();
+    const boilerErrors = await boilers.check();
     const changes = await cluster.settle(this.#readChanges());
     const devices = this.#devices.map(({ name, reports, openCount }) => {
       return { name, openCount, acknowledged: reports.map(({ isHot }) => isHot) };
     });
     const acknowledged = devices.reduce((sum, device) => sum + device.acknowledged.length, 0);
-    const faults = [...findAlarmFaults(devices, changes), ...ofBoilers];
+    const faults = [...findAlarmErrors(devices, changes), ...boilerErrors];
     if (acknowledged < 10 * devices.length) faults.push(`only ${acknowledged} reports were acknowledged`);
     return toOutcome(cluster.simulator, faults, { ...this.#counts, acknowledged, changes: changes.length });
   }
@@ -104,7 +104,7 @@ class AlarmsRun {
         device = { name: `d${this.#devices.length}`, reports: [], openCount: 0 };
         this.#devices.push(device);
       }
-      await this.#sendSome(device);
+      await this.#sendBurst(device);
       await sleep(this.#clock, this.#random.below(600));
     }
   }
@@ -113,15 +113,15 @@ class AlarmsRun {
    * Sends a short burst of reports, so close together that each can catch up with the previous one at any stage of
    * processing.
    */
-  async #sendSome(device: Device): Promise<void> {
+  async #sendBurst(device: Device): Promise<void> {
     const random = this.#random;
     const node = pickRandom(random, [...this.#ready]);
     const durablePublisher = must(durablePublisherOf(this.#rules.cluster.node(node)), 'the durable publisher');
     const outcomes: Promise<unknown>[] = [];
-    let keptCount = 0;
+    let storedCount = 0;
     const send = ({ isHot, id }: Report): void => {
-      const kept = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
-      outcomes.push(kept.then(({ kind }) => (keptCount += Number(kind === 'kept'))));
+      const stored = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
+      outcomes.push(stored.then(({ kind }) => (storedCount += Number(kind === 'kept'))));
     };
     const old = device.reports.slice(-8).find(({ id }) => id !== undefined);
     if (old !== undefined && random.below(3) === 0) {
@@ -136,12 +136,12 @@ class AlarmsRun {
       send(report);
       if (random.below(4) > 0) await sleep(this.#clock, random.below(30) / 10);
     }
-    await endsInTime(this.#clock, patienceMs, Promise.all(outcomes));
-    if (keptCount === outcomes.length) device.reports.push(...reports);
+    await endsInTime(this.#clock, ackTimeoutMs, Promise.all(outcomes));
+    if (storedCount === outcomes.length) device.reports.push(...reports);
     else device.openCount = reports.length;
   }
 
-  async #disturb(name: string, number: number): Promise<void> {
+  async #injectFault(name: string, number: number): Promise<void> {
     const { cluster } = this.#rules;
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
     const awayMs = pickRandom(this.#random, [1000, 7000]);

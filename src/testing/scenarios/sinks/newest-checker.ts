@@ -1,5 +1,5 @@
 /** The state that the cluster reports for a boiler at the end of a run. */
-export interface BoilerEnd {
+export interface BoilerFinalState {
   readonly name: string;
   /** The temperature in the boiler's newest report, which was acknowledged. */
   readonly newest: number;
@@ -11,7 +11,7 @@ export interface BoilerEnd {
 export const hotAbove = 80;
 
 /** Checks that each latest value and each alarm agrees with the newest acknowledged report of its device. */
-export function findNewestFaults(boilers: readonly BoilerEnd[]): string[] {
+export function findNewestErrors(boilers: readonly BoilerFinalState[]): string[] {
   return boilers.flatMap(({ name, newest, latest, hasAlarm }) => [
     ...(latest === newest ? [] : [`the latest value of ${name} is ${String(latest)}, and its newest report ${newest}`]),
     ...(hasAlarm === newest > hotAbove ? [] : [`${name} has ${hasAlarm ? 'an' : 'no'} alarm at ${newest} degrees`]),

@@ -10,7 +10,7 @@ export interface SentReport {
 }
 
 /** The names of the reports at each sink, including duplicates. */
-export interface TakenReports {
+export interface SinkContents {
   readonly records: readonly string[];
   readonly alarms: readonly string[];
   /** The outputs of a second rule, which consumes the alarms. */
@@ -23,18 +23,18 @@ export interface TakenReports {
  * Checks that each acknowledged report is at every sink, that none is there more often than its device sent it, and
  * that each has at most one alarm.
  */
-export function findReportFaults(sent: readonly SentReport[], taken: TakenReports): string[] {
+export function findReportErrors(sent: readonly SentReport[], taken: SinkContents): string[] {
   const faults: string[] = [];
   const names = new Set(sent.map(({ name }) => name));
-  for (const place of ['records', 'alarms', 'tickets', 'bridged'] as const) {
+  for (const sink of ['records', 'alarms', 'tickets', 'bridged'] as const) {
     const counts = new Map<string, number>();
-    for (const name of taken[place]) counts.set(name, (counts.get(name) ?? 0) + 1);
-    for (const name of counts.keys()) if (!names.has(name)) faults.push(`${place}: nobody has sent ${name}`);
+    for (const name of taken[sink]) counts.set(name, (counts.get(name) ?? 0) + 1);
+    for (const name of counts.keys()) if (!names.has(name)) faults.push(`${sink}: nobody has sent ${name}`);
     for (const { name, isAcknowledged, sendsMax } of sent) {
       const count = counts.get(name) ?? 0;
-      const countMax = place === 'alarms' || place === 'tickets' ? 1 : sendsMax;
-      if (isAcknowledged && count === 0) faults.push(`${place}: the acknowledged report ${name} is missing`);
-      if (count > countMax) faults.push(`${place}: report ${name} is there ${count} times`);
+      const countMax = sink === 'alarms' || sink === 'tickets' ? 1 : sendsMax;
+      if (isAcknowledged && count === 0) faults.push(`${sink}: the acknowledged report ${name} is missing`);
+      if (count > countMax) faults.push(`${sink}: report ${name} is there ${count} times`);
     }
   }
   return faults;

@@ -5,13 +5,13 @@ import { SimBrokers } from '../broker/sim-brokers.js';
 import { SimMqttClient } from '../broker/sim-mqtt-client.js';
 import { createTimedProtocol, SimFleet } from '../devices/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
-import { textToRules } from '../rules/sim-rules.js';
+import { yamlToRules } from '../rules/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
 import { jumpClock } from '../../chaos-run.js';
 import { beginGrayFailure, grayFailures } from '../../gray-failures.js';
-import { withCopies } from '../../sim-cluster.js';
+import { withReplication } from '../../sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import { findReportFaults, type TakenReports } from './reports-checker.js';
+import { findReportErrors, type SinkContents } from './reports-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
 /** Sends reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
@@ -68,7 +68,7 @@ interface Report {
  *
  * MQTT clients publish uniquely named reports at QoS 1 and 2, on raw topics and through the device gateway, and
  * reconnect to a random node when they make no progress. Each node in turn suffers one fault, selected by the seed, and
- * is repaired. With an odd seed, all nodes then lose power. At the end, `findReportFaults` compares the acknowledged
+ * is repaired. With an odd seed, all nodes then lose power. At the end, `findReportErrors` compares the acknowledged
  * reports with the streams and the bridge's server, and `SimBoilers` checks latest values and alarms against the newest
  * reports.
  */
@@ -86,7 +86,7 @@ class ReportsRun {
   constructor(seed: number) {
     this.#seed = seed;
     const { lingerMaxMs } = slowClients;
-    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, { ...withCopies(names), lingerMaxMs });
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, { ...withReplication(names), lingerMaxMs });
     const fleet = new SimFleet(this.#brokers.cluster, createTimedProtocol());
     this.#fleet = fleet;
     this.#brokers.cluster.doubtsJumps = true;
@@ -110,23 +110,23 @@ class ReportsRun {
     const clients = this.#startClients();
     const boilers = new SimBoilers(this.#fleet, () => cluster.running.filter((name) => this.#started.has(name)));
     await cluster.pass(3000);
-    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    for (const [index, name] of names.entries()) await this.#injectFault(name, this.#seed + index);
     this.#isSending = false;
     await boilers.stop();
     // Cut the power right after the last reports, whose values are not in any device record yet.
     if (this.#seed % 2 === 1) await this.#cutPower();
-    const ofBoilers = await boilers.check();
+    const boilerErrors = await boilers.check();
     await cluster.pass(2000);
     const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
     const sent = this.#reports.map(({ name, payload, client, sendsMax }) => {
       return { name, sendsMax, isAcknowledged: client.acknowledged.has(payload) };
     });
-    const taken = await cluster.settle(this.#readTaken());
+    const taken = await cluster.settle(this.#readSinks());
     const acknowledged = sent.filter(({ isAcknowledged }) => isAcknowledged).length;
     if (acknowledged < sent.length / 2) faults.push(`only ${acknowledged} of ${sent.length} reports were acknowledged`);
     const repeated = taken.records.length - new Set(taken.records).size;
     const counts = { ...this.#counts, sent: sent.length, acknowledged, repeated };
-    return toOutcome(cluster.simulator, [...faults, ...ofBoilers, ...findReportFaults(sent, taken)], counts);
+    return toOutcome(cluster.simulator, [...faults, ...boilerErrors, ...findReportErrors(sent, taken)], counts);
   }
 
   async #start(missing: readonly string[]): Promise<void> {
@@ -135,7 +135,7 @@ class ReportsRun {
     const starts = missing.map(async (name) => {
       const node = cluster.node(name);
       const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
-      await startRunner(node, textToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
+      await startRunner(node, yamlToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
       await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: topics });
     });
     await cluster.settle(Promise.all(starts));
@@ -196,7 +196,7 @@ class ReportsRun {
   }
 
   /** Injects one fault at a node, repairs it, and waits 6 s. */
-  async #disturb(name: string, number: number): Promise<void> {
+  async #injectFault(name: string, number: number): Promise<void> {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork(`fault ${name}`);
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
@@ -210,7 +210,7 @@ class ReportsRun {
     if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
-    else if (kind === 'skew') this.#skew(name);
+    else if (kind === 'skew') this.#cutAsymmetrically(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, random);
     else if (kind === 'removal') cluster.disk(name).remove(/./);
     else if (kind === 'slowDisk' || kind === 'flapping') {
@@ -250,14 +250,14 @@ class ReportsRun {
    * Cuts one direction to each of the other two nodes. Gossip still gets through, but none of the node's connections
    * work.
    */
-  #skew(name: string): void {
+  #cutAsymmetrically(name: string): void {
     const { faults } = this.#brokers.cluster.network;
     const [next = '', last = ''] = names.filter((one) => one !== name);
     faults.cut(name, next);
     faults.cut(last, name);
   }
 
-  async #readTaken(): Promise<TakenReports> {
+  async #readSinks(): Promise<SinkContents> {
     const read = async (stream: string, pattern: string): Promise<string[]> => {
       const found: string[] = [];
       const opened = await this.#brokers.cluster.node('a').streams.open(stream);
@@ -270,7 +270,9 @@ class ReportsRun {
       records: await read('reports', '/**'),
       alarms: await read('alarms', '/alarm/**'),
       tickets: await read('alarms', '/ticket/**'),
-      bridged: [...new Map(this.#arrivals.map((arrival) => [identify(arrival), findName(arrival.text)])).values()],
+      bridged: [
+        ...new Map(this.#arrivals.map((arrival) => [deduplicationKey(arrival), findName(arrival.text)])).values(),
+      ],
     };
   }
 }
@@ -280,7 +282,7 @@ class ReportsRun {
  * the ids of delivered messages when its leader changes, so the duplicate can also come from a report that the device
  * resent. Only the arrival time may differ then.
  */
-function identify({ id, text }: Arrival): string {
+function deduplicationKey({ id, text }: Arrival): string {
   return `${id} ${text.replace(/"timeMs":\d+/, '')}`;
 }
 

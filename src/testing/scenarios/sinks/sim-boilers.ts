@@ -3,7 +3,7 @@ import { pickRandom, type Random } from '../../../base/random.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import type { SimDevice, SimFleet } from '../devices/sim-fleet.js';
 import { clusterAlarms } from '../../../features/rules/cluster/cluster-alarms.js';
-import { findNewestFaults, hotAbove } from './newest-checker.js';
+import { findNewestErrors, hotAbove } from './newest-checker.js';
 
 /** The rule that `SimBoilers` needs on each node. */
 export const boilerRule = `
@@ -15,7 +15,7 @@ to: /boiler-hot/{device}
 `;
 
 const senders = 4;
-const patienceMs = 2500;
+const timeoutMs = 2500;
 
 interface Boiler {
   readonly id: string;
@@ -61,12 +61,12 @@ export class SimBoilers {
     await cluster.pass(3000);
     const node = cluster.node('a');
     const { alarms } = await cluster.settle(clusterAlarms(node).list({ rule: 'boiler-hot', limit: 1000 }));
-    const ends = this.#boilers.map(async ({ id, reports }) => {
+    const finalStates = this.#boilers.map(async ({ id, reports }) => {
       const { properties } = await node.devices.read(`boiler/${id}`);
       const hasAlarm = alarms.some(({ key }) => key === id);
       return { name: id, newest: reports.at(-1)?.t ?? Number.NaN, latest: properties['t'], hasAlarm };
     });
-    return findNewestFaults(await cluster.settle(Promise.all(ends)));
+    return findNewestErrors(await cluster.settle(Promise.all(finalStates)));
   }
 
   async #sendAll(): Promise<void> {
@@ -74,20 +74,24 @@ export class SimBoilers {
       const { length } = this.#boilers;
       const boiler: Boiler = { id: `b${length}`, hasClock: length % 2 === 1, reports: [], connection: undefined };
       this.#boilers.push(boiler);
-      await this.#live(boiler);
+      await this.#runBoiler(boiler);
     }
   }
 
-  async #live(boiler: Boiler): Promise<void> {
+  async #runBoiler(boiler: Boiler): Promise<void> {
     const random = this.#random;
     let hasFailed = false;
-    for (let isKept = false; !isKept || (this.#isSending && !hasFailed); hasFailed ||= !isKept) {
+    for (
+      let isAcknowledged = false;
+      !isAcknowledged || (this.#isSending && !hasFailed);
+      hasFailed ||= !isAcknowledged
+    ) {
       const wasHot = (boiler.reports.at(-1)?.t ?? 0) > hotAbove;
       const isHot = hasFailed ? !wasHot : random.below(3) === 0;
       const t = (isHot ? 90 : 20) + boiler.reports.length / 1000;
       const report = boiler.hasClock ? { t, ts: Math.floor(this.#clock.wallMs()) } : { t };
       boiler.reports.push(report);
-      isKept = await this.#send(boiler, report);
+      isAcknowledged = await this.#send(boiler, report);
       await sleep(this.#clock, 100 + random.below(900));
     }
     if (boiler.hasClock) await this.#send(boiler, pickRandom(random, boiler.reports));
@@ -98,7 +102,7 @@ export class SimBoilers {
     const { connection } = boiler;
     if (connection === undefined) return false;
     const sent = runAt(connection.node.parts.clock, () => connection.report(report));
-    if ((await endsInTime(this.#clock, patienceMs, sent)) && (await sent)) return true;
+    if ((await endsInTime(this.#clock, timeoutMs, sent)) && (await sent)) return true;
     boiler.connection = undefined;
     // Close only half of the time, because a node may take long to notice that a device has gone.
     if (this.#random.below(2) === 0) void runAt(connection.node.parts.clock, () => connection.close('lost'));
@@ -108,12 +112,12 @@ export class SimBoilers {
   async #connect({ id }: Boiler): Promise<SimDevice | undefined> {
     const node = pickRandom(this.#random, this.#findNodes());
     const { clock } = this.#fleet.cluster.node(node).parts;
-    let isGivenUp = false;
+    let isTimedOut = false;
     const connecting = runAt(clock, () =>
-      isGivenUp ? undefined : this.#fleet.connect(node, `boiler/${id}`).subscribe(),
+      isTimedOut ? undefined : this.#fleet.connect(node, `boiler/${id}`).subscribe(),
     );
-    isGivenUp = !(await endsInTime(this.#clock, patienceMs, connecting));
-    return isGivenUp ? undefined : connecting;
+    isTimedOut = !(await endsInTime(this.#clock, timeoutMs, connecting));
+    return isTimedOut ? undefined : connecting;
   }
 }
 

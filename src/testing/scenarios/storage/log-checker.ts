@@ -18,7 +18,7 @@ interface KnownRecord {
 }
 
 /** The result of reading a log from beginning to end. */
-export interface LogSight {
+export interface LogScan {
   readonly first: number;
   readonly next: number;
   readonly records: readonly SeenRecord[];
@@ -133,41 +133,41 @@ export class LogChecker {
    * Checks the full contents of a log after it was opened. Records that are present must stay from now on, and missing
    * ones must not reappear.
    */
-  opened(sight: LogSight, durability: Durability): void {
+  opened(scan: LogScan, durability: Durability): void {
     const seen = new Set<number>();
     let last = -1;
-    for (const record of sight.records) {
+    for (const record of scan.records) {
       this.saw(record);
       if (record.number <= last) this.#fail(`record ${record.number} comes after ${last}`);
       last = record.number;
       seen.add(record.number);
     }
     for (const record of this.#records) {
-      if (seen.has(record.number)) this.#keep(record, durability);
-      else this.#miss(record, sight);
+      if (seen.has(record.number)) this.#markPresent(record, durability);
+      else this.#markMissing(record, scan);
     }
   }
 
-  #keep(record: KnownRecord, durability: Durability): void {
+  #markPresent(record: KnownRecord, durability: Durability): void {
     if (record.state === 'gone' || record.state === 'free') return;
     // A log with the durability `synced` syncs the records that it finds on opening, before any reader sees them.
     if (durability === 'synced') record.state = 'safe';
     else if (record.state !== 'safe') record.state = 'kept';
   }
 
-  #miss(record: KnownRecord, sight: LogSight): void {
+  #markMissing(record: KnownRecord, scan: LogScan): void {
     const { sequence, state } = record;
     if (state === 'kept' || state === 'safe') {
       const isReported =
-        sight.gaps.some(({ first, next }) => sequence >= first && sequence < next) ||
-        sequence >= (sight.lostFrom ?? Infinity);
+        scan.gaps.some(({ first, next }) => sequence >= first && sequence < next) ||
+        sequence >= (scan.lostFrom ?? Infinity);
       if (!this.#rules.isCorrupt) this.#fail(`record ${record.number} (${sequence}, ${state}) is missing`);
       else if (!isReported) this.#fail(`record ${record.number} (${sequence}, ${state}) is missing without a report`);
     }
     if (state !== 'free') record.state = 'gone';
   }
 
-  #fail(text: string): void {
-    if (this.faults.length < 20) this.faults.push(`${this.#name}: ${text}`);
+  #fail(message: string): void {
+    if (this.faults.length < 20) this.faults.push(`${this.#name}: ${message}`);
   }
 }

@@ -10,13 +10,13 @@ import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-
 import { type SimOutcome, toOutcome } from '../../sim-scenario.js';
 import { Simulator } from '../../simulator.js';
 import { SimHost } from '../../simulator-host.js';
-import { LogChecker, type LogSight, type SeenRecord } from './log-checker.js';
+import { LogChecker, type LogScan, type SeenRecord } from './log-checker.js';
 import { StateChecker } from './state-checker.js';
 import { SimDisk } from '../../sim-disk.js';
 import { SimFiles } from '../../sim-files.js';
 
 /** The kind of disk fault that a seed injects in addition to ordinary crashes. */
-type Weather = 'crashes' | 'disk-errors' | 'full-disk' | 'lying-disk' | 'damage';
+type FaultMode = 'crashes' | 'disk-errors' | 'full-disk' | 'lying-disk' | 'damage';
 
 /** One log of a run, with its checker. */
 interface RunLog {
@@ -43,7 +43,7 @@ export class LogRun {
   readonly #host: SimHost;
   readonly #disk: SimDisk;
   readonly #random: Random;
-  readonly #weather: Weather;
+  readonly #faultMode: FaultMode;
   readonly #logs: readonly RunLog[];
   readonly #stateChecker = new StateChecker();
   readonly #faults: string[] = [];
@@ -61,7 +61,7 @@ export class LogRun {
     flips: 0,
   };
   /** Number of processes started so far. */
-  #life = 0;
+  #processNumber = 0;
   /** The time at which the last fully opened process ended, or infinity while it runs. */
   #endedMs = Number.POSITIVE_INFINITY;
 
@@ -70,12 +70,12 @@ export class LogRun {
     this.#host = new SimHost('h', this.#simulator);
     this.#random = this.#simulator.random.fork('log');
     this.#disk = new SimDisk(this.#simulator, this.#simulator.random.fork('disk'));
-    this.#weather = weathers[seed % weathers.length] ?? 'crashes';
+    this.#faultMode = faultModes[seed % faultModes.length] ?? 'crashes';
     this.#logs = logKinds.map((options, index) => {
       const name = `log ${index}`;
-      const isLying = this.#weather === 'lying-disk';
-      const keepsSafe = !isLying && (options.durability === 'synced' || this.#weather !== 'disk-errors');
-      const rules = { isCorrupt: this.#weather === 'damage', isLying, keepsSafe };
+      const isLying = this.#faultMode === 'lying-disk';
+      const keepsSafe = !isLying && (options.durability === 'synced' || this.#faultMode !== 'disk-errors');
+      const rules = { isCorrupt: this.#faultMode === 'damage', isLying, keepsSafe };
       return {
         name,
         options,
@@ -87,8 +87,8 @@ export class LogRun {
   }
 
   async run(): Promise<SimOutcome> {
-    const lives = 3 + this.#random.below(4);
-    for (let life = 0; life < lives; life += 1) await this.#live();
+    const processCount = 3 + this.#random.below(4);
+    for (let processNumber = 0; processNumber < processCount; processNumber += 1) await this.#runProcess();
     this.#setFaults(false);
     await this.#settle('the last opening', this.#open());
     const faults = [
@@ -102,21 +102,21 @@ export class LogRun {
   }
 
   /** Runs one process, from opening the data directory until it ends. */
-  async #live(): Promise<void> {
+  async #runProcess(): Promise<void> {
     this.#setFaults(false);
     for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#failToOpen();
-    const folder = await this.#settle('opening', this.#open());
-    if (folder === undefined) return;
+    const directory = await this.#settle('opening', this.#open());
+    if (directory === undefined) return;
     this.#endedMs = Number.POSITIVE_INFINITY;
     this.#setFaults(true);
     const steps = 3 + this.#random.below(12);
     for (let step = 0; step < steps; step += 1) {
       for (const one of this.#logs) this.#work(one);
-      this.#change(folder.state);
+      this.#change(directory.state);
       if (this.#random.below(4) === 0) void this.#clean(this.#logs[this.#random.below(this.#logs.length)]);
       await this.#simulator.runAsync(this.#random.below(30) / 10);
     }
-    await this.#end(folder);
+    await this.#end(directory);
   }
 
   /** Kills a process while it is opening. An interrupted recovery must not harm logs that were not closed. */
@@ -144,8 +144,8 @@ export class LogRun {
 
   async #open(): Promise<DataDirectory> {
     this.#host.revive();
-    const random = this.#simulator.random.fork(`life ${(this.#life += 1)}`);
-    const folder = await openDataDirectory({
+    const random = this.#simulator.random.fork(`life ${(this.#processNumber += 1)}`);
+    const directory = await openDataDirectory({
       files: new SimFiles(this.#disk),
       clock: this.#host.clock,
       logger: silentLogger,
@@ -153,20 +153,20 @@ export class LogRun {
       secrets: { randomBytes: (length) => Uint8Array.from({ length }, () => random.below(256)) },
       checksum: crc32,
     });
-    const isTrusted = this.#weather !== 'lying-disk' && this.#weather !== 'damage';
-    if (isTrusted) this.#stateChecker.opened(folder.state);
-    else this.#stateChecker.resetBaseline(folder.state);
+    const isTrusted = this.#faultMode !== 'lying-disk' && this.#faultMode !== 'damage';
+    if (isTrusted) this.#stateChecker.opened(directory.state);
+    else this.#stateChecker.resetBaseline(directory.state);
     for (const one of this.#logs) {
-      one.log = await folder.logs.open(one.name, one.options);
+      one.log = await directory.logs.open(one.name, one.options);
       one.isCleaning = false;
       if (one.options.retention !== undefined) one.log.hold(1);
-      one.checker.opened(await this.#look(one.log), one.options.durability ?? 'synced');
+      one.checker.opened(await this.#scan(one.log), one.options.durability ?? 'synced');
     }
-    return folder;
+    return directory;
   }
 
   /** Reads a log from beginning to end. */
-  async #look(log: Log): Promise<LogSight> {
+  async #scan(log: Log): Promise<LogScan> {
     const reader = log.read(1);
     const records: SeenRecord[] = [];
     const gaps: { first: number; next: number }[] = [];
@@ -187,8 +187,8 @@ export class LogRun {
       cursor.open(batch);
       while (cursor.move()) {
         const number = readValue(cursor.value);
-        const isRight = number !== undefined && cursor.topic === `/t/${number % 7}`;
-        if (isRight) records.push({ sequence: cursor.sequence, life: batch.life, number });
+        const isValid = number !== undefined && cursor.topic === `/t/${number % 7}`;
+        if (isValid) records.push({ sequence: cursor.sequence, life: batch.life, number });
         else this.#faults.push(`a wrong record at ${cursor.sequence}`);
       }
     }
@@ -220,7 +220,7 @@ export class LogRun {
       if (topic === '/t/0') checker.unneeded(sequence);
       return topic !== '/t/0';
     };
-    const life = this.#life;
+    const processNumber = this.#processNumber;
     try {
       for (let at: number | undefined = 1; at !== undefined;) {
         const cleaned: CleanedRecords | undefined = await log.clean?.(at, isNeeded);
@@ -230,7 +230,7 @@ export class LogRun {
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
     }
-    if (life === this.#life) one.isCleaning = false;
+    if (processNumber === this.#processNumber) one.isCleaning = false;
   }
 
   /** Writes a random batch of changes to a small set of keys. */
@@ -259,7 +259,7 @@ export class LogRun {
       await state.stored(durability);
       this.#stateChecker.stored(count, durability);
     } catch (error) {
-      ignoreDiskFault(error);
+      ignoreDiskError(error);
     }
   }
 
@@ -277,16 +277,16 @@ export class LogRun {
     }
   }
 
-  async #end(folder: DataDirectory): Promise<void> {
+  async #end(directory: DataDirectory): Promise<void> {
     const way = this.#random.below(5);
     if (way === 0) {
       this.#counts.closes += 1;
       this.#setFaults(false);
-      await this.#settle('closing', folder.close().catch(ignoreDiskFault));
+      await this.#settle('closing', directory.close().catch(ignoreDiskError));
     } else {
       this.#kill(way > 1);
     }
-    if (this.#weather === 'damage') this.#flipBits();
+    if (this.#faultMode === 'damage') this.#flipBits();
   }
 
   /**
@@ -295,7 +295,7 @@ export class LogRun {
    * log.
    */
   #safeBeforeMs({ durability, syncIntervalMs = 1000 }: LogOptions): number {
-    if (durability !== 'interval' || this.#weather !== 'crashes') return 0;
+    if (durability !== 'interval' || this.#faultMode !== 'crashes') return 0;
     return this.#endedMs - syncIntervalMs - 10 * this.#disk.faults.delayMaxMs;
   }
 
@@ -311,7 +311,7 @@ export class LogRun {
 
   #setFaults(isOn: boolean): void {
     const { faults } = this.#disk;
-    const is = (weather: Weather): boolean => isOn && this.#weather === weather;
+    const is = (mode: FaultMode): boolean => isOn && this.#faultMode === mode;
     faults.delayMaxMs = this.#random.below(5) === 0 ? 20 : 1;
     faults.writeFailPercent = is('disk-errors') ? this.#random.below(10) : 0;
     faults.syncFailPercent = is('disk-errors') ? this.#random.below(20) : 0;
@@ -333,11 +333,11 @@ export class LogRun {
  * Rethrows all but disk errors, which are expected: closing a log whose last records could not be stored fails with
  * one.
  */
-function ignoreDiskFault(error: unknown): void {
+function ignoreDiskError(error: unknown): void {
   if (!(error instanceof ClusterError && error.code.startsWith('disk-'))) throw error;
 }
 
-const weathers: readonly Weather[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
+const faultModes: readonly FaultMode[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
 
 /**
  * Small files, so that a short run creates several. The log with a retention limit has a hold on all its records, so

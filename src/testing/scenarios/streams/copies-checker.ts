@@ -4,7 +4,7 @@ import type { StreamEvent } from '../../../state/streams/api.js';
  * Tracks the receipts of a replicated stream and the events that its consumer handled, and checks the stream's contents
  * against them.
  */
-export class CopiesChecker {
+export class ReplicationChecker {
   /** The sequence of each value that was acknowledged or handled. */
   readonly #promised = new Map<unknown, number | undefined>();
   readonly #handled = new Set<unknown>();
@@ -40,10 +40,10 @@ export class CopiesChecker {
       lastOfEdge = Number(value);
     }
     for (const [value, sequence] of this.#promised) {
-      const now = found.get(value);
-      if (now === undefined) faults.push(`${String(value)} was confirmed and is missing`);
-      else if (keepsSequences && now !== (sequence ?? now)) {
-        faults.push(`${String(value)} was record ${sequence} and is ${now}`);
+      const actual = found.get(value);
+      if (actual === undefined) faults.push(`${String(value)} was confirmed and is missing`);
+      else if (keepsSequences && actual !== (sequence ?? actual)) {
+        faults.push(`${String(value)} was record ${sequence} and is ${actual}`);
       }
     }
     return faults.slice(0, 10);

@@ -6,7 +6,7 @@ import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../../../state/streams/api.js';
 import { MemoryRegistry } from '../../memory-registry.js';
 import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
-import { CopiesChecker } from './copies-checker.js';
+import { ReplicationChecker } from './copies-checker.js';
 import { ChaosRun } from '../../chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
 
@@ -14,12 +14,12 @@ import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-fai
  * Nodes and an edge write to a replicated stream, and faults are injected while records are in flight. Consecutive
  * seeds cycle through `plans`.
  */
-export const copiesScenario: SimScenario = {
+export const replicationScenario: SimScenario = {
   name: 'copies',
   weight: 3,
   summary:
     'a stream with two or three replicas: lost, full, slow and hanging disks, lost files, kills, pauses, partitions, flapping, new settings; then every confirmed record once',
-  run: (seed) => new CopiesRun(seed).run(),
+  run: (seed) => new ReplicationRun(seed).run(),
 };
 
 /** One kind of run. */
@@ -59,7 +59,7 @@ const sources = [{ edge: '*', stream: 'jobs' }];
  * plans with `losses` use that policy.
  */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
-const calmMaxMs = 180_000;
+const recoveryMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
 
 /**
@@ -73,12 +73,12 @@ const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attem
  * have records. The stream must contain every acknowledged record exactly once, and the consumer must have handled
  * each.
  */
-class CopiesRun {
+class ReplicationRun {
   readonly #plan: Plan;
   readonly #names: readonly string[];
   readonly #run: ChaosRun;
   readonly #registry: MemoryRegistry;
-  readonly #checker = new CopiesChecker();
+  readonly #checker = new ReplicationChecker();
   readonly #consuming = new WeakSet<EventStream>();
   #appended = 0;
   /** Ends the most recent gray failure. */
@@ -115,9 +115,9 @@ class CopiesRun {
       await this.#begin();
       const { losses } = this.#plan;
       if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#lose(losses);
-      else for (let step = 0; step < 6; step += 1) await this.#disturb();
+      else for (let step = 0; step < 6; step += 1) await this.#injectFault();
       await this.#repair();
-      await this.#until(() => this.#judge());
+      await this.#until(() => this.#check());
       if (losses !== undefined) await this.#flipBit();
       await this.#run.stopAll();
     } catch (error) {
@@ -149,15 +149,15 @@ class CopiesRun {
   }
 
   #options(): NodeOptions {
-    const count = (text: string): void => {
-      if (text.startsWith('this node is the leader')) this.#run.count('takeOvers');
-      if (text.startsWith('a stream had two leaders')) this.#run.count('merges');
-      if (text.startsWith('records that never got')) this.#run.count('takenBack');
-      if (text.startsWith('this node is degraded')) this.#run.count('degraded');
+    const count = (message: string): void => {
+      if (message.startsWith('this node is the leader')) this.#run.count('takeOvers');
+      if (message.startsWith('a stream had two leaders')) this.#run.count('merges');
+      if (message.startsWith('records that never got')) this.#run.count('takenBack');
+      if (message.startsWith('this node is degraded')) this.#run.count('degraded');
     };
     const logger = { error: count, warn: count, info: count, debug: () => undefined };
-    const usual = this.#plan.settings === undefined && ({ copies: 3 } as const);
-    return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...usual };
+    const nodeDefaults = this.#plan.settings === undefined && ({ copies: 3 } as const);
+    return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...nodeDefaults };
   }
 
   async #lose(count: number): Promise<void> {
@@ -268,7 +268,7 @@ class CopiesRun {
       .streams.update('jobs', { ...settings, ...fixedSettings })
       .then(
         () => this.#run.count('changes'),
-        (error: unknown) => this.#noteFailure(error),
+        (error: unknown) => this.#recordFailure(error),
       );
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
@@ -277,8 +277,8 @@ class CopiesRun {
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
     const { home: leader, copy = leader } = await cluster.settle(this.#info());
-    const [damaged, intact] = random.below(2) === 0 ? [leader, copy] : [copy, leader];
-    const disk = cluster.disk(damaged).names;
+    const [corrupt, intact] = random.below(2) === 0 ? [leader, copy] : [copy, leader];
+    const disk = cluster.disk(corrupt).names;
     const [path = ''] = disk.filePaths.filter((one) => /jobs.*\.segment$/.test(one)).toSorted();
     const file = disk.file(path);
     const [byte, at] = [new Uint8Array(1), random.below(file.size)];
@@ -292,10 +292,10 @@ class CopiesRun {
     await cluster.settle(cluster.stop(intact));
     await cluster.pass(3000);
     await this.#repair();
-    await this.#until(() => this.#judge());
+    await this.#until(() => this.#check());
   }
 
-  async #disturb(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
     const names = this.#names;
     if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
@@ -339,11 +339,11 @@ class CopiesRun {
       const { sequence } = await stream.append(value, value % 2 === 0 ? { id: `${value}` } : { key: `${value}` });
       this.#checker.acknowledge(value, name === 'edge' ? undefined : sequence);
     } catch (error) {
-      this.#noteFailure(error);
+      this.#recordFailure(error);
     }
   }
 
-  #noteFailure(error: unknown): void {
+  #recordFailure(error: unknown): void {
     if (error instanceof ClusterError) this.#run.count('refused');
     else this.#run.violations.push(String(error));
   }
@@ -364,7 +364,7 @@ class CopiesRun {
     return (await this.#open('a')).info();
   }
 
-  async #judge(): Promise<readonly string[]> {
+  async #check(): Promise<readonly string[]> {
     const names = this.#names;
     const infos = await Promise.all(names.map(async (name) => (await this.#open(name)).info()));
     const first = await this.#info();
@@ -381,12 +381,12 @@ class CopiesRun {
   }
 
   /**
-   * Advances simulated time until `look` finds no violation. Throws with the remaining violations after `calmMaxMs`.
+   * Advances simulated time until `check` finds no violation. Throws with the remaining violations after `recoveryMaxMs`.
    */
-  async #until(look: () => Promise<readonly string[]>): Promise<void> {
+  async #until(check: () => Promise<readonly string[]>): Promise<void> {
     const settled = (): Promise<readonly string[]> =>
-      this.#run.cluster.settle(look().catch((error: unknown) => [String(error)]));
-    const faults = await this.#run.untilNoViolations(1000, calmMaxMs, settled);
+      this.#run.cluster.settle(check().catch((error: unknown) => [String(error)]));
+    const faults = await this.#run.untilNoViolations(1000, recoveryMaxMs, settled);
     if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
   }
 }

@@ -30,12 +30,12 @@ export class StreamChecker {
 
   /** Checks the values in the stream, and returns up to 10 violations. */
   judge(values: readonly unknown[]): readonly string[] {
-    const kept = new Set(values);
-    const faults = kept.size === values.length ? [] : [`${values.length - kept.size} records are there twice`];
+    const stored = new Set(values);
+    const faults = stored.size === values.length ? [] : [`${values.length - stored.size} records are there twice`];
     for (const number of this.#acknowledged) {
-      if (!kept.has(number)) faults.push(`${number} was acknowledged and is not in the stream`);
+      if (!stored.has(number)) faults.push(`${number} was acknowledged and is not in the stream`);
     }
-    for (const value of kept) if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
+    for (const value of stored) if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
     return faults.slice(0, 10);
   }
 }

@@ -22,7 +22,7 @@ const twoLeaders = 'two nodes defined the same stream';
 const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
 const chaosSteps = 14;
 /** Longest time after the last fault until all records are handled. It allows for the backoff between deliveries. */
-const calmMaxMs = 300_000;
+const recoveryMaxMs = 300_000;
 const consumerOptions = { ackWaitMs: 5000, retryMs: 100, retryMaxMs: 2000, attemptsMax: 1000 } as const;
 
 class StreamRun {
@@ -39,24 +39,24 @@ class StreamRun {
     // In some runs, the stream is defined on both sides of a partition.
     if (this.#run.random.below(2) === 0) this.#run.inject('partitions', 'b');
     await this.#run.cluster.pass(this.#run.random.below(30_000));
-    for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
+    for (let step = 0; step < chaosSteps; step += 1) await this.#injectFault();
     await this.#run.heal((name) => this.#start(name));
     for (const name of names) this.#use(name, 1);
-    this.#run.violations.push(...(await this.#run.untilNoViolations(5000, calmMaxMs, () => this.#judge())));
+    this.#run.violations.push(...(await this.#run.untilNoViolations(5000, recoveryMaxMs, () => this.#check())));
     await this.#run.stopAll();
     const { appended, acknowledged } = this.#checker;
     return this.#run.outcome({ appended, acknowledged });
   }
 
   async #start(name: string): Promise<void> {
-    const count = (text: string): void => {
-      if (text.startsWith(twoLeaders)) this.#run.count('twoLeaders');
+    const count = (message: string): void => {
+      if (message.startsWith(twoLeaders)) this.#run.count('twoLeaders');
     };
     const options = { data: 'data', logger: { error: count, warn: count, info: count, debug: () => undefined } };
     await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, options));
   }
 
-  async #disturb(): Promise<void> {
+  async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
     for (const name of cluster.running) this.#use(name, random.below(20));
     await cluster.pass(random.below(3000));
@@ -107,13 +107,13 @@ class StreamRun {
     });
   }
 
-  async #judge(): Promise<readonly string[]> {
-    const looks = Promise.all(names.map((name) => this.#look(name)));
-    return (await this.#run.attempt('reading the stream', looks))?.flat() ?? ['the stream cannot be read'];
+  async #check(): Promise<readonly string[]> {
+    const results = Promise.all(names.map((name) => this.#checkNode(name)));
+    return (await this.#run.attempt('reading the stream', results))?.flat() ?? ['the stream cannot be read'];
   }
 
   /** Reads the stream through one node, and checks its contents. */
-  async #look(name: string): Promise<readonly string[]> {
+  async #checkNode(name: string): Promise<readonly string[]> {
     const values: unknown[] = [];
     try {
       const { streams } = this.#run.cluster.node(name);

@@ -3,7 +3,7 @@ import { after } from '../../../../src/base/clock.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
 import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { nodes } from '../cluster-fixture.js';
 
 /** Each node checks one password at a time, beside its event loop. */
@@ -11,7 +11,7 @@ const passwordMs = 50;
 const capacity = 1000 / passwordMs;
 
 function startBrokers(): Promise<SimBrokers> {
-  const brokers = new SimBrokers(1, nodes, {}, withCopies(nodes));
+  const brokers = new SimBrokers(1, nodes, {}, withReplication(nodes));
   for (const name of nodes) brokers.cluster.network.machine(name, { eventCostMs: 0.1 });
   brokers.openLogins = ({ parts: { clock } }) => {
     let freeMs = 0;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
 import { drain } from '../../../../src/features/operations/drain.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { nodes } from '../cluster-fixture.js';
 import { RoamingFleet } from './roaming-fleet.js';
 
@@ -10,9 +10,9 @@ describe('a node that stops with many MQTT clients @slow', function () {
   this.timeout(360_000);
 
   it('moves them as fast as the others admit them, and its restart disconnects none of them again', async () => {
-    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, { moveClientsMs: 20_000 }, withCopies(nodes))).start(
-      1500,
-    );
+    const fleet = await new RoamingFleet(
+      new SimBrokers(1, nodes, { moveClientsMs: 20_000 }, withReplication(nodes)),
+    ).start(1500);
     const { brokers } = fleet;
     fleet.loginMs = 20;
     const tookMs = await fleet.measure(brokers.cluster.stop('a'));
@@ -35,7 +35,7 @@ describe('a node that stops with many MQTT clients @slow', function () {
   });
 
   it('keeps running if another voter fails while its clients move', async () => {
-    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, {}, withCopies(nodes))).start(800);
+    const fleet = await new RoamingFleet(new SimBrokers(1, nodes, {}, withReplication(nodes))).start(800);
     const { cluster } = fleet.brokers;
     const drained = assert.rejects(drain(cluster.node('a'), { waitMs: 30_000 }), /a keeps running/);
     await cluster.until(() => fleet.brokers.broker('a').clients.size < 800);

@@ -4,7 +4,7 @@ import { nameToRef } from '../../../../src/features/devices/directory/device-nam
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
-import { findCommandFault, findWatchFaults } from '../../../../src/testing/scenarios/devices/devices-checker.js';
+import { findCommandError, findWatchErrors } from '../../../../src/testing/scenarios/devices/devices-checker.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { EdgePair } from '../../edge/edge-pair.js';
 import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.js';
@@ -212,7 +212,7 @@ describe('the state of a device', () => {
 
   it('has a checker that finds duplicate states, stale states and wrong reasons', () => {
     const online = { device: 'p/a', state: 'online' } as const;
-    assert.equal(findWatchFaults([online, online], new Set(['p/b'])).length, 3);
+    assert.equal(findWatchErrors([online, online], new Set(['p/b'])).length, 3);
     const facts = {
       name: 'answer',
       token: 1,
@@ -224,7 +224,7 @@ describe('the state of a device', () => {
       wasKept: true,
     };
     for (const result of ['replied', 'refused', 'offline', 'no-answer', 'unknown-answer', 'unreachable', 'expired']) {
-      assert.notEqual(findCommandFault({ ...facts, result }), undefined);
+      assert.notEqual(findCommandError({ ...facts, result }), undefined);
     }
   });
 });

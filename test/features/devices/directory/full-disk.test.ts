@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { soundDisk } from '../../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import { startFleet, watchStates } from './fleet-fixture.js';
 
 describe('the directory of devices on full disks', () => {
@@ -15,7 +15,7 @@ describe('the directory of devices on full disks', () => {
     leaving.close('left');
     fleet.connect('n3', 'p/b').subscribe();
     await cluster.pass(40_000);
-    setDisks(soundDisk().totalBytes);
+    setDisks(healthyDisk().totalBytes);
     await cluster.pass(20_000);
     assert.deepEqual(seen.toSorted(), ['p/a offline left', 'p/a online', 'p/b online']);
     assert.equal((await cluster.settle(devices.get('p/b'))).state, 'online');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.js';
 import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const hourMs = 3_600_000;
 const nowMs = Date.UTC(2026, 0, 5) + 500;
@@ -31,7 +31,7 @@ describe('the latest values of a device', () => {
   async function start() {
     const cluster = new SimCluster(1, names);
     const fleet = new SimFleet(cluster, createTimedProtocol());
-    await cluster.settle(Promise.all(names.map((name) => fleet.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(names.map((name) => fleet.start(name, withReplication(names)))));
     await cluster.pass(3000);
     const read = async (): Promise<unknown> => {
       await cluster.pass(3000);
@@ -61,7 +61,7 @@ describe('the latest values of a device', () => {
     device.close('left');
     cluster.network.machine('a').loop.setWallClock(0);
     await cluster.pass(3000);
-    await cluster.settle(fleet.start('b', withCopies(names)));
+    await cluster.settle(fleet.start('b', withReplication(names)));
     await cluster.pass(5000);
     await cluster.settle(fleet.connect('b', 'p/d').report({ t: 2 }));
     assert.equal(await read(), 2);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { AttachedDevice } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 import { fillStore } from '../../../fill-store.js';
 
 const names = ['a', 'b', 'c'];
@@ -19,7 +19,7 @@ describe('the latest values that the last node of a cluster has saved at shutdow
   let fleet: SimFleet;
 
   async function start(...some: string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => fleet.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(some.map((name) => fleet.start(name, withReplication(names)))));
     await cluster.pass(7000);
   }
 
@@ -99,7 +99,7 @@ describe('the latest values that the last node of a cluster has saved at shutdow
     await stop('a', 'c');
     const expected = Object.fromEntries(Array.from({ length: 9 }, (_, at) => [`stop${at}`, at]));
     for (const [name, value] of Object.entries(expected)) {
-      await cluster.settle(fleet.start('b', withCopies(names)));
+      await cluster.settle(fleet.start('b', withReplication(names)));
       await save(['again'], { [name]: value });
     }
     await start(...names);
@@ -119,7 +119,7 @@ describe('the latest values that the last node of a cluster has saved at shutdow
   });
 
   it('create the record of a new device that has reported itself offline @slow', async () => {
-    await cluster.settle(fleet.start('b', withCopies(names)));
+    await cluster.settle(fleet.start('b', withReplication(names)));
     const { host } = await cluster.settle(loadDevices(cluster.node('b')));
     const attached = host.attach({ product: 'p', id: 'new' }, port);
     keepNow(attached, { level: 2 }, cluster.simulator.wallMs());
@@ -182,7 +182,7 @@ describe('the latest values that only backups have', function () {
     const five = [...names, 'd', 'e'];
     const cluster = new SimCluster(1, five);
     const fleet = new SimFleet(cluster);
-    await cluster.settle(Promise.all(five.map((name) => fleet.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(five.map((name) => fleet.start(name, withReplication(names)))));
     const ids = Array.from({ length: 20 }, (_, at) => `${at}`);
     const { host } = await cluster.settle(loadDevices(cluster.node('e')));
     const attached = ids.map((id) => host.attach({ product: 'p', id }, port));

@@ -5,7 +5,7 @@ import { DirectoryWire } from '../../../../src/features/devices/directory/device
 import { type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { beginDiskOutage } from '../../../../src/testing/scenarios/storage/disk-outages.js';
 import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const diskFaults = ['slowDisk', 'full', 'hanging'] as const;
@@ -18,7 +18,7 @@ describe('the log of latest values', function () {
   let gateways: readonly string[];
 
   async function start(some: readonly string[] = names): Promise<void> {
-    const options = withCopies(names);
+    const options = withReplication(names);
     const starts = some.map(async (name) => (gateways.includes(name) ? fleet : cluster).start(name, options));
     await cluster.settle(Promise.all(starts));
   }

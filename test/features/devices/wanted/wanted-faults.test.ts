@@ -5,7 +5,7 @@ import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js
 import { type ClusterCopy, copyCluster } from '../../../../src/features/operations/copy-cluster.js';
 import { SimFiles } from '../../../../src/testing/sim-files.js';
 import { placementOf } from '../../../../src/state/placement/feature.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 import { startFleet } from '../directory/fleet-fixture.js';
 import { stateOf, Thing } from './wanted-fixture.js';
 
@@ -17,7 +17,7 @@ describe('desired state under failures', function faults() {
 
   for (const [how, options] of [
     ['without', {}],
-    ['with', withCopies(nodes)],
+    ['with', withReplication(nodes)],
   ] as const) {
     it(`reaches each device even if the owner of the desired values and pending writes dies, ${how} replication @slow`, async () => {
       const { fleet, cluster, node, devices } = await startFleet({ options });

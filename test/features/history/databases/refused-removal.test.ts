@@ -13,7 +13,7 @@ import { hostOf } from '../../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { streams } from '../../../../src/state/streams/feature.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const bridge = 'plant.history';
 const held = 'history.plant.held';
@@ -31,7 +31,7 @@ class Plant extends SimCluster {
 
   /** Ends when the removal of `a/1`, which had the reading 1, has been refused. */
   static async open(names = ['a'], queue: object = {}): Promise<Plant> {
-    const plant = await Plant.create(names, queue, names.length > 1 ? withCopies(names) : undefined);
+    const plant = await Plant.create(names, queue, names.length > 1 ? withReplication(names) : undefined);
     await plant.remove();
     return plant;
   }

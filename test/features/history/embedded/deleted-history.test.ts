@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 describe('a history that was deleted for a while @slow', () => {
   for (const [names, options] of [
     [['a'], { data: '/data', registry: true }],
     [['a'], { data: '/data', registry: true, copies: 1 }],
-    [['a', 'b', 'c'], withCopies(['a', 'b', 'c'])],
+    [['a', 'b', 'c'], withReplication(['a', 'b', 'c'])],
   ] as const) {
     it(`notes that reports may be missing for exactly those periods, with ${JSON.stringify(options)}`, async () => {
       const cluster = new SimCluster(1, names);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { soundDisk } from '../../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
@@ -23,7 +23,7 @@ async function missReport(isCompacted = false): Promise<LoneHistory> {
 }
 
 function makeSpace(history: LoneHistory): void {
-  history.cluster.disk('a').faults.totalBytes = soundDisk().totalBytes;
+  history.cluster.disk('a').faults.totalBytes = healthyDisk().totalBytes;
 }
 
 /** The minutes of the notes about missing reports. */

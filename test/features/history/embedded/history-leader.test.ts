@@ -9,7 +9,7 @@ import { findStoreSizes } from '../../../../src/features/history/embedded/store-
 import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
-import { soundDisk } from '../../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import { streams } from '../../../../src/state/streams/feature.js';
 import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
@@ -203,7 +203,7 @@ describe('the leader of an embedded history', () => {
         .map(({ subject }) => subject);
     assert.ok(concerns().includes('the compaction of history test'), concerns().join());
     assert.deepEqual(await totalOf(history), [1, 1, 0]);
-    disk.faults.totalBytes = soundDisk().totalBytes;
+    disk.faults.totalBytes = healthyDisk().totalBytes;
     await history.cluster.pass(10_000);
     assert.equal(await history.recordsOf('inbox'), 0);
     assert.ok(!concerns().includes('the compaction of history test'));

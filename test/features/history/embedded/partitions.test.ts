@@ -12,7 +12,7 @@ import { healthOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { streams } from '../../../../src/state/streams/feature.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { settleLoading } from '../../../settle-loading.js';
 import { Plant } from '../../../state/resources/plant.js';
@@ -244,7 +244,7 @@ describe('an embedded history with partitions', function partitions() {
 
   it('spreads over the nodes, and loses nothing when they join and die @slow', async () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-    const [site, options] = [new Site(1, names), withCopies(names.slice(0, 3))];
+    const [site, options] = [new Site(1, names), withReplication(names.slice(0, 3))];
     await site.add({ partitions: 6 }, names.slice(0, 3), options);
     const acknowledged = new Set<string>();
     let sent = 0;

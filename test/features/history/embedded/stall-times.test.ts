@@ -5,7 +5,7 @@ import { sleep } from '../../../../src/base/time/waiting.js';
 import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { type SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { type SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 /** The longest time without a success on the healthy nodes, and after the healing on all nodes. A wipe begins with a kill. */
@@ -18,7 +18,7 @@ type Work = (typeof works)[number];
 
 /** Three nodes with a broker and a history. */
 class Site {
-  readonly #brokers = new SimBrokers(1, names, { slots: 2 }, { ...withCopies(names), history: true });
+  readonly #brokers = new SimBrokers(1, names, { slots: 2 }, { ...withReplication(names), history: true });
   readonly cluster: SimCluster = this.#brokers.cluster;
 
   constructor() {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
-import { soundDisk } from '../../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { Plant } from '../../../state/resources/plant.js';
 
@@ -81,7 +81,7 @@ describe('an embedded history with replication', () => {
     for (const disk of disks) disk.faults.totalBytes = disk.names.usedBytes;
     const compacting = assert.rejects(history.compact());
     assert.equal(await report(3, 25_000), false);
-    for (const disk of disks) disk.faults.totalBytes = soundDisk().totalBytes;
+    for (const disk of disks) disk.faults.totalBytes = healthyDisk().totalBytes;
     await plant.settle(compacting);
     await plant.pass(15_000);
     client = await site.connect('root', 'b1', {}, 'b:1883');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 function doubtsOf(fields: string, from = '/device/boiler/{device}/message/**'): string {
-  const [rule] = textToRules(`name: r\nfrom: ${from}\nto: /out\n${fields}`, new Simulator({ seed: 1 }));
+  const [rule] = yamlToRules(`name: r\nfrom: ${from}\nto: /out\n${fields}`, new Simulator({ seed: 1 }));
   return rule?.findWarnings().join('\n') ?? assert.fail();
 }
 

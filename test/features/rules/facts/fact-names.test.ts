@@ -3,7 +3,7 @@ import { findTopicDevice } from '../../../../src/features/rules/facts/fact-names
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { formatRuleFileError } from '../../../../src/features/rules/rule-fault.js';
 import type { DryRunDevice, DryRunEvent } from '../../../../src/features/rules/rule-view.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { readDryRunDevices } from '../../../../src/features/rules/trial/trial-devices.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
@@ -88,7 +88,7 @@ describe('the device attributes in a rule', () => {
       const [line = ''] = await run(`${head}where: ${where}\nto: /out`, device, report('b1', { t: 1 }));
       assert.match(line, /one side is a string: write double/);
     }
-    const [rule] = textToRules(`${head}where: settings.a == "90" && settings.d == "007"\nto: /out`, clock);
+    const [rule] = yamlToRules(`${head}where: settings.a == "90" && settings.d == "007"\nto: /out`, clock);
     assert.match(rule?.findWarnings().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);
   });
 
@@ -115,7 +115,7 @@ describe('the device attributes in a rule', () => {
     ].map((fields) => `name: r\n${fields}\nto: /out`);
     rules.push(`${head}steps: [{ name: wanted, select: device }, { to: /out, select: wanted }]`);
     for (const text of rules) {
-      assert.deepEqual(textToRules(text, clock)[0]?.attributes.names, [], text);
+      assert.deepEqual(yamlToRules(text, clock)[0]?.attributes.names, [], text);
       assert.deepEqual(await run(text, {}, report('b1', {})), ['/out "b1"'], text);
     }
     const both = 'name: r\nfrom: /device/boiler/{labels}/message/**\nselect: labels + settings.x\nto: /out';

@@ -7,11 +7,11 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
 import { devices as devicesFeature } from '../../../../src/features/devices/feature.js';
 import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { settleLoading } from '../../../settle-loading.js';
 import { addProduct } from '../../devices/wanted/wanted-fixture.js';
 import { LocalRule } from '../state/local-rule.js';
@@ -209,7 +209,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     const starting: string[] = [...all];
     const rules = new SimRules(1, all, {
       node,
-      rules: (clock) => textToRules(typeof text === 'string' ? text : text(starting.shift() ?? ''), clock),
+      rules: (clock) => yamlToRules(typeof text === 'string' ? text : text(starting.shift() ?? ''), clock),
     });
     await rules.start(...all);
     const { cluster } = rules;
@@ -287,7 +287,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     ['without state', ''],
   ]) {
     it(`${what} processes each acknowledged report once and in order while a record owner dies @slow`, async () => {
-      const { cluster, got, fill } = await start(`${echo}\n${fields}`, withCopies(names));
+      const { cluster, got, fill } = await start(`${echo}\n${fields}`, withReplication(names));
       await fill();
       cluster.kill('c', 'silent');
       const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
@@ -319,7 +319,7 @@ describe('a rule that reads device attributes in a cluster', () => {
   });
 
   it('stores no report that changes nothing, and re-evaluates the same report after a new setting @slow', async () => {
-    const { cluster, got, put, fill } = await start(overLimit, withCopies(names));
+    const { cluster, got, put, fill } = await start(overLimit, withReplication(names));
     await fill();
     const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
     const countSyncs = (): number => names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0);
@@ -353,7 +353,7 @@ describe('a rule that reads device attributes in a cluster', () => {
       const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
       const { rules, cluster, got, fill } = await start(
         (name) => (name === 'a' ? before : overLimit.replace('raise: ', `raise: ${guard}`)),
-        withCopies(names),
+        withReplication(names),
       );
       await fill();
       await rules.awaitStable();
@@ -371,7 +371,10 @@ describe('a rule that reads device attributes in a cluster', () => {
   it('does not let a cool report overtake a hot one of an earlier version that waits for attributes @slow', async () => {
     const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
     const next = overLimit.replace('raise:', 'raise: value.n > 0 &&');
-    const { rules, cluster, got, put, fill } = await start((name) => (name === 'a' ? before : next), withCopies(names));
+    const { rules, cluster, got, put, fill } = await start(
+      (name) => (name === 'a' ? before : next),
+      withReplication(names),
+    );
     await fill();
     await rules.awaitStable();
     const id = ids.find((one) => rules.ownerOf(one) === 'b') ?? assert.fail();
@@ -419,7 +422,7 @@ describe('a rule that reads device attributes in a cluster', () => {
     const before = `${head}${state}select: '[device, value.n, 90]'\nto: /out/x`;
     const { cluster, got, fill } = await start(
       (name) => (name === 'a' ? before : `${echo}\n${state}`),
-      withCopies(names),
+      withReplication(names),
     );
     await fill();
     const node = cluster.node('a');

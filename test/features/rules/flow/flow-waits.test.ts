@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('a rule may wait', () => {
@@ -19,7 +19,7 @@ describe('a rule may wait', () => {
   for (const [actions, mayWait] of Object.entries(cases)) {
     it(`${mayWait ? 'with' : 'not with'} ${actions}`, () => {
       const own = { role: 'filter', read: () => 1, compile: () => () => undefined } as const;
-      const [rule] = textToRules(`{ name: r, from: /in, ${actions} }`, new Simulator({ seed: 1 }), { own });
+      const [rule] = yamlToRules(`{ name: r, from: /in, ${actions} }`, new Simulator({ seed: 1 }), { own });
       assert.equal(rule?.mayWait, mayWait);
     });
   }

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
 import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 /** The machine of a rule, and the list that gets its outputs. */
 export function createMachine(text: string, mayHold = true): { machine: RuleMachine; outputs: unknown[] } {
   const outputs: unknown[] = [];
-  const { plan } = textToRules(text, new Simulator({ seed: 1 }))[0] ?? assert.fail();
+  const { plan } = yamlToRules(text, new Simulator({ seed: 1 }))[0] ?? assert.fail();
   const machine = new RuleMachine(plan, {
     join: () => undefined,
     count: () => undefined,

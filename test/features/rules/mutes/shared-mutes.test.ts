@@ -8,7 +8,7 @@ import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-al
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { MuteTable } from '../../../../src/features/rules/mutes/mute-table.js';
 import { mutesContract } from '../../../../src/features/rules/mutes/mutes-contract.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 
 const rule = `name: r
@@ -19,7 +19,7 @@ escalate: [{ after: 20s, to: /page }]`;
 
 /** Nodes with the rule, and a desk at `a`. */
 async function start(names: readonly string[] = ['a'], text = rule, node: NodeOptions = {}) {
-  const rules = new SimRules(1, names, { node, rules: (clock) => textToRules(text, clock) });
+  const rules = new SimRules(1, names, { node, rules: (clock) => yamlToRules(text, clock) });
   const { cluster } = rules;
   await rules.start(...names);
   await rules.awaitStable();

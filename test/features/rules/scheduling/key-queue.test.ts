@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.js';
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
 import { createLocalRole, type RuleRole } from '../../../../src/features/rules/state/rule-role.js';
@@ -141,7 +141,7 @@ describe('events of a stateful rule that are queued for the step budget of a tur
   it('keep their order when other nodes forward them @slow', async () => {
     const text = `${head}where: ${costly}\nselect: '[key, value.at, previous == null ? -1.0 : previous.at]'\nto: /out`;
     const names = ['a', 'b'];
-    const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock) });
+    const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(text, clock) });
     await rules.start(...names);
     await rules.awaitStable();
     const { bus } = rules.cluster.node('a');

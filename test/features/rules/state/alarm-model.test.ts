@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { adaptState, shiftState } from '../../../../src/features/rules/machine/move-state.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { ByteWriter } from '../../../../src/base/bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
@@ -106,7 +106,7 @@ describe('alarms, compared with a naive model', () => {
   const sources = {
     'a program': { data: '/data' },
     gateways: { data: '/data' },
-    'gateways, with copies': withCopies(names),
+    'gateways, with copies': withReplication(names),
   };
   for (const [source, node] of Object.entries(sources)) {
     it(`agree for the reports of ${source} in a cluster whose nodes stop, die and return @slow`, async () => {
@@ -118,7 +118,7 @@ describe('alarms, compared with a naive model', () => {
       });
       const given = fc.array(fc.constantFrom(undefined, null, 60, 95), { minLength: 4, maxLength: 12 });
       const property = fc.asyncProperty(given, fc.array(round, { minLength: 4, maxLength: 4 }), async (all, rounds) => {
-        const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node });
+        const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(text, clock), node });
         const { cluster } = rules;
         const fleet = new SimFleet(cluster, createTimedProtocol());
         const start = async (missing: readonly string[]): Promise<void> => {

@@ -4,9 +4,9 @@ import { readField } from '../../../../src/base/errors.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const head = 'name: r\nfrom: /in/{device}\neach: device\n';
@@ -17,8 +17,8 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (line: string) => void warnings.push(line) };
   const rules = new SimRules(1, names, {
-    rules: (clock) => textToRules(text, clock, steps),
-    node: { ...withCopies(names), logger },
+    rules: (clock) => yamlToRules(text, clock, steps),
+    node: { ...withReplication(names), logger },
     host,
     keysMax,
   });
@@ -239,7 +239,7 @@ describe('a report that leaves an alarm active', function () {
     assert.deepEqual([await report('a', 90, 20_000), await report('a', 91)], [true, true]);
     const next = `${head}alarm: { raise: value > 80, times: 2, within: 10s }`;
     const replace = (name: string) =>
-      rules.runner(name).replace(must(textToRules(next, cluster.simulator)[0], 'a rule'));
+      rules.runner(name).replace(must(yamlToRules(next, cluster.simulator)[0], 'a rule'));
     await cluster.settle(Promise.all(names.map(replace)));
     const active: unknown[] = [];
     for (const waitMs of [8000, 3000]) {
@@ -259,7 +259,7 @@ describe('a report that leaves an alarm active', function () {
     for (const name of ['a', 'c']) rules.runner(name).pause('r', false);
     const next = `${head}alarm: { raise: value > 80, times: 2, within: 15s }`;
     const replace = (name: string) =>
-      rules.runner(name).replace(must(textToRules(next, cluster.simulator)[0], 'a rule'));
+      rules.runner(name).replace(must(yamlToRules(next, cluster.simulator)[0], 'a rule'));
     await cluster.settle(Promise.all(['a', 'c'].map(replace)));
     await cluster.pass(2000);
     assert.equal((await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.active, true);

@@ -4,8 +4,8 @@ import { must } from '../../../../src/base/assert.js';
 import { after as later } from '../../../../src/base/clock.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { head, LocalRule } from './local-rule.js';
 
 const hourMs = 3_600_000;
@@ -103,8 +103,8 @@ describe('the large alarms of a changed rule', () => {
 
   it('are cleared before an added node raises one again for an event of the old node @slow', async () => {
     let text = `${head}placement: one\nalarm: { raise: 'true' }`;
-    const node = { data: '/data', registry: must(withCopies(['a']).registry, 'a registry') };
-    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock), node });
+    const node = { data: '/data', registry: must(withReplication(['a']).registry, 'a registry') };
+    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => yamlToRules(text, clock), node });
     const { cluster } = rules;
     await rules.start('a');
     await cluster.settle(cluster.start('b', node));
@@ -120,7 +120,7 @@ describe('the large alarms of a changed rule', () => {
     await cluster.pass(1000);
     const { clock } = parts;
     const slowTurns = mock.method(clock, 'afterTurn', (run: () => void) => clock.setTimer(later(clock.now(), 20), run));
-    const replacing = rules.runner('a').replace(must(textToRules(text, clock)[0], 'a rule'));
+    const replacing = rules.runner('a').replace(must(yamlToRules(text, clock)[0], 'a rule'));
     await cluster.pass(1);
     bus.publish('/in/d99', 1);
     await cluster.pass(5000).finally(() => slowTurns.mock.restore());
@@ -240,7 +240,7 @@ describe('a device that is removed', () => {
 
   it('loses its alarm also if the rule has missed the event, and no other device does @slow', async () => {
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
-    const rules = new SimRules(1, ['a', 'b', 'c'], { rules: (clock) => textToRules(text, clock) });
+    const rules = new SimRules(1, ['a', 'b', 'c'], { rules: (clock) => yamlToRules(text, clock) });
     const { cluster } = rules;
     await rules.start('a', 'b');
     // The directory is on a node without rules, so that a cut loses the event.
@@ -272,7 +272,7 @@ describe('a device that is removed', () => {
 
   it('is forgotten by the owner of its key on another node', async () => {
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
-    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock) });
+    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => yamlToRules(text, clock) });
     await rules.start('a', 'b');
     await rules.awaitStable();
     const { bus } = rules.cluster.node('a');

@@ -8,7 +8,7 @@ import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { mergeAlarms } from '../../../../src/features/rules/machine/merge-state.js';
 import { shiftState } from '../../../../src/features/rules/machine/move-state.js';
 import { ruleFields } from '../../../../src/features/rules/options.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { builtInSteps } from '../../../../src/features/rules/steps/built-in-steps.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
@@ -89,7 +89,7 @@ describe('an alarm that nobody acknowledges', () => {
       [`${alarm}steps: [{ after: 2m, to: /b }]`, /after/],
     ] as const;
     for (const [given, message] of mistakes) {
-      assert.throws(() => textToRules(given, new Simulator({ seed: 1 })), { message });
+      assert.throws(() => yamlToRules(given, new Simulator({ seed: 1 })), { message });
     }
     const secret = `${alarm}escalate: [{ after: 1m, http: { url: 'https://a.example/b', headers: { authorization: hunter2 } } }]`;
     const flow = finishNow(describeFlow(secret, builtInSteps));
@@ -100,7 +100,7 @@ describe('an alarm that nobody acknowledges', () => {
   it('escalates once and in time when its node dies before, between and during its steps @slow', async () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const slow = `${alarm}escalate: [{ after: 20s, to: /out/1 }, { after: 40s, steps: [{ to: /out/2 }, { delay: 5s }, { to: /out/3 }] }]`;
-    const rules = new SimRules(1, names, { rules: (clock) => textToRules(slow, clock) });
+    const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(slow, clock) });
     const { cluster } = rules;
     await rules.start(...names.slice(1));
     const { bus } = await cluster.settle(cluster.start('a'));

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { createTimedProtocol, type SimDevice, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 
 const hourMs = 3_600_000;
 
 async function startPlant(names: readonly string[], each = 'device') {
   const text = `name: r\nfrom: /device/boiler/{device}/message/property/report\neach: ${each}\nalarm: { raise: value.properties.t > 80 }`;
-  const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node: { data: '/data' } });
+  const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(text, clock), node: { data: '/data' } });
   const { cluster } = rules;
   const fleet = new SimFleet(cluster, createTimedProtocol());
   const start = async (...missing: readonly string[]): Promise<void> => {

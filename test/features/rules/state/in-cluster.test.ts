@@ -5,7 +5,7 @@ import { peersContract } from '../../../../src/features/rules/cluster/peers-cont
 import { healthOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { head } from './local-rule.js';
 
@@ -258,7 +258,7 @@ describe('stateful rules in a cluster', () => {
 });
 
 async function start(text: string, node: NodeOptions = {}, running = names): Promise<SimRules> {
-  const rules = new SimRules(1, [...names, 'd'], { node, rules: (clock) => textToRules(text, clock) });
+  const rules = new SimRules(1, [...names, 'd'], { node, rules: (clock) => yamlToRules(text, clock) });
   await rules.start(...running);
   await rules.awaitStable();
   return rules;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -126,7 +126,7 @@ describe('an alarm', () => {
 describe('a stateful rule is rejected', () => {
   it('with key in place of each', () => {
     const text = 'name: r\nfrom: /in/{device}\nkey: device\nalarm: { raise: value }';
-    assert.throws(() => textToRules(text, new Simulator({ seed: 1 })), /key without each/);
+    assert.throws(() => yamlToRules(text, new Simulator({ seed: 1 })), /key without each/);
   });
 
   const mistakes = {
@@ -148,7 +148,7 @@ describe('a stateful rule is rejected', () => {
   };
   for (const [fields, message] of Object.entries(mistakes)) {
     it(`with one message for ${JSON.stringify(fields)}`, () => {
-      const compile = (): unknown => textToRules(`${head}to: /out\n${fields}`, new Simulator({ seed: 1 }));
+      const compile = (): unknown => yamlToRules(`${head}to: /out\n${fields}`, new Simulator({ seed: 1 }));
       assert.throws(compile, message);
       assert.throws(compile, ({ details }: { details: unknown[] }) => details.length === 1);
     });

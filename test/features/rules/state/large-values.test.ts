@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
 import { NodeHealth, healthOf } from '../../../../src/host/concerns.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
@@ -135,7 +135,7 @@ describe('a rule with large values', () => {
     const heap = { heapLimitBytes: 1e9 };
     const text = `${alarm}---\n${alarm.replace('name: r', 'name: s')}`;
     const rules = new SimRules(1, ['a', 'b'], {
-      rules: (clock) => textToRules(text, clock),
+      rules: (clock) => yamlToRules(text, clock),
       host: heap,
       node: { data: '/data' },
     });

@@ -8,7 +8,7 @@ import { createLocalBus } from '../../../../src/cluster/bus/create-local-bus.js'
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
 import { readTable } from '../../../../src/features/rules/cluster/rule-tables.js';
 import type { BusApi } from '../../../../src/cluster/bus/api.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 /** The beginning of most rules in these tests. */
@@ -62,7 +62,7 @@ export class LocalRule {
       ...(findRemovals && { findRemovals }),
       ...(cluster && { cluster: async () => cluster }),
     };
-    this.runner = new RuleRunner({ ...parts, bus: this.bus, host }, textToRules(text, clock), options);
+    this.runner = new RuleRunner({ ...parts, bus: this.bus, host }, yamlToRules(text, clock), options);
   }
 
   static async start(text: string, options: LocalOptions = {}): Promise<LocalRule> {
@@ -80,7 +80,7 @@ export class LocalRule {
   }
 
   replace(text: string): Promise<void> {
-    return this.runner.replace(textToRules(text, this.simulator)[0] ?? assert.fail());
+    return this.runner.replace(yamlToRules(text, this.simulator)[0] ?? assert.fail());
   }
 
   /** Lets time pass, and returns the new outputs. */

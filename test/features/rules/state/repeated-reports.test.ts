@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { orderHeader } from '../../../../src/features/devices/api/machine/report-order.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const topic = '/device/boiler/b1/message/property/report';
@@ -21,8 +21,8 @@ describe('a report that a device repeats with the same id on a new connection', 
         headers: { [orderHeader]: `${connection} ${connection}` },
       });
       const rules = new SimRules(1, names, {
-        rules: (clock) => textToRules(text, clock),
-        node: withCopies(names),
+        rules: (clock) => yamlToRules(text, clock),
+        node: withReplication(names),
         host: { readReports: async () => [toReport(2)] },
       });
       const { cluster } = rules;

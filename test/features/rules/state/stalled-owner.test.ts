@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { after } from '../../../../src/base/clock.js';
 import { rulesScenario } from '../../../../src/testing/scenarios/rules/rules-scenario.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 
 const text = 'name: r\nfrom: /in/{device}\neach: device\nwhere: previous == null || value != previous\nto: /out';
 
 /** `a` is the oldest node, so it takes the events. */
 async function start(others: readonly string[], rule = text) {
-  const rules = new SimRules(1, ['a', ...others], { rules: (clock) => textToRules(rule, clock) });
+  const rules = new SimRules(1, ['a', ...others], { rules: (clock) => yamlToRules(rule, clock) });
   const { cluster } = rules;
   await rules.start('a');
   await cluster.pass(100);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
@@ -84,7 +84,7 @@ describe('a stateless rule with replication', function () {
   }
 
   async function start(...some: readonly string[]): Promise<void> {
-    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withReplication(names)))));
     await cluster.pass(3000);
   }
 
@@ -92,7 +92,7 @@ describe('a stateless rule with replication', function () {
     const node = cluster.node(name);
     const ruleCluster = { ...(await cluster.settle(nodeRunners(node).host.cluster())), slots: 16 };
     return cluster.settle(
-      startRunner(node, textToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster }),
+      startRunner(node, yamlToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster }),
     );
   }
 

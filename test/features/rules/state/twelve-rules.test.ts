@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/logger.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners.js';
 import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { LocalRule, withTable } from './local-rule.js';
@@ -81,7 +81,7 @@ async function runInCluster(
   const cluster = new SimCluster(seed, ['a', 'b', 'c', 'desk']);
   const nodes = await cluster.startAll();
   const time = new SkippingTime(cluster);
-  const compiled = textToRules(rule, cluster.simulator);
+  const compiled = yamlToRules(rule, cluster.simulator);
   for (const node of nodes.slice(0, 3)) {
     const { host: own } = nodeRunners(node);
     const host = { ...own, ...withTable(table), cluster: async () => ({ ...(await own.cluster()), slots: 2 }) };

@@ -11,7 +11,7 @@ import { heapToCapacity } from '../../../../src/features/rules/state/state-capac
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { toEvent } from '../machine/machine-fixture.js';
-import { SimRules, textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { head } from '../state/local-rule.js';
 import { outputsOf } from '../trial-fixture.js';
 
@@ -30,7 +30,7 @@ async function sentFor(text: string, ...events: readonly (readonly [string, bool
 
 /** A node at which the second raise of an alarm waits for the limit. */
 async function startWithDelayed(hasOldNode = false) {
-  const rules = new SimRules(1, ['a', 'old'], { rules: (clock) => textToRules(leak + notify(), clock) });
+  const rules = new SimRules(1, ['a', 'old'], { rules: (clock) => yamlToRules(leak + notify(), clock) });
   const { cluster } = rules;
   await rules.start('a');
   await rules.awaitStable();
@@ -122,7 +122,7 @@ describe('the rate limit for messages about an alarm', () => {
   for (const fault of ['dies', 'stops'] as const) {
     it(`holds when the owner ${fault}, and repeats no other action @slow`, async () => {
       const names = ['a', 'b', 'c'];
-      const rules = new SimRules(1, names, { rules: (clock) => textToRules(leak + notify(), clock) });
+      const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(leak + notify(), clock) });
       const { cluster } = rules;
       await rules.start(...names);
       await rules.awaitStable();

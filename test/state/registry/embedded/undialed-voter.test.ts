@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { invokeOnNode } from '../../../../src/features/operations/operations-contract.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
@@ -9,11 +9,11 @@ const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
 /** Restarts `c` where nobody can dial it, as while DNS has its old address. */
 async function startMoved(seed: number): Promise<SimCluster> {
   const cluster = new SimCluster(seed, names);
-  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
   await cluster.pass(3000);
   await cluster.settle(cluster.stop('c'));
   cluster.network.faults.setDialFate('c', 'silence');
-  await cluster.settle(cluster.start('c', withCopies(names)));
+  await cluster.settle(cluster.start('c', withReplication(names)));
   await cluster.pass(12_000);
   return cluster;
 }

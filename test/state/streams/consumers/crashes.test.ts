@@ -5,7 +5,7 @@ import { sleep } from '../../../../src/base/time/waiting.js';
 import { healthOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/index.js';
 import type { EventStream } from '../../../../src/state/streams/api.js';
-import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 
 const data = { data: 'data' };
 const names = ['a', 'b', 'c'];
@@ -178,7 +178,7 @@ describe('a consumer', () => {
   });
 
   it('keeps the delay of `later` across an update, a restart and a failover', async () => {
-    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withReplication(names)))));
     await cluster.pass(3000);
     await cluster.settle(cluster.node('a').streams.define('orders'));
     const orders = await open('c');
@@ -195,7 +195,7 @@ describe('a consumer', () => {
     await cluster.settle(cluster.node('a').streams.update('orders', { retention: { age: '7d' } }));
     await cluster.pass(2000);
     await cluster.settle(cluster.stop('a'));
-    await cluster.settle(cluster.start('a', withCopies(names)));
+    await cluster.settle(cluster.start('a', withReplication(names)));
     await cluster.pass(15_000);
     const { home: leader } = await cluster.settle(orders.info());
     assert.notEqual(leader, 'c');

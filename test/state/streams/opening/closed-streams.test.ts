@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { healthOf } from '../../../../src/host/concerns.js';
-import { soundDisk } from '../../../../src/testing/sim-disk.js';
+import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import type { StreamDefinition } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const noFiles = { lacksOpenFiles: true };
 const full = { totalBytes: 0 };
-const healed = soundDisk();
+const healed = healthyDisk();
 
 describe('a stream that is changed while its disk fails', () => {
   // The later times lie around the first read of the log after it was opened.

@@ -1,20 +1,22 @@
 import assert from 'node:assert/strict';
 import type { Arrival } from '../../../../src/testing/scenarios/bridges/sim-target.js';
-import { addsUp, findArrivalFaults } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
+import { addsUp, findArrivalViolations } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/bridges/bridge-checker', () => {
   itAccepts('each message in order, also with a repetition', () =>
-    findArrivalFaults([arrival(1), arrival(2), arrival(1)], [1, 2], true),
+    findArrivalViolations([arrival(1), arrival(2), arrival(1)], [1, 2], true),
   );
-  itAccepts('another order where none is promised', () => findArrivalFaults([arrival(2), arrival(1)], [1, 2], false));
-  itRefuses('another order', /1 came too late/, () => findArrivalFaults([arrival(2), arrival(1)], [1, 2], true));
-  itRefuses('a lost message', /2 is lost/, () => findArrivalFaults([arrival(1)], [1, 2], true));
+  itAccepts('another order where none is promised', () =>
+    findArrivalViolations([arrival(2), arrival(1)], [1, 2], false),
+  );
+  itRefuses('another order', /1 came too late/, () => findArrivalViolations([arrival(2), arrival(1)], [1, 2], true));
+  itRefuses('a lost message', /2 is lost/, () => findArrivalViolations([arrival(1)], [1, 2], true));
   itRefuses('a repetition with another id', /another id/, () =>
-    findArrivalFaults([arrival(1), arrival(1, 'other')], [1], true),
+    findArrivalViolations([arrival(1), arrival(1, 'other')], [1], true),
   );
   itRefuses('two messages with one id', /same id/, () =>
-    findArrivalFaults([arrival(1), arrival(2, '1')], [1, 2], true),
+    findArrivalViolations([arrival(1), arrival(2, '1')], [1, 2], true),
   );
 
   it('rejects counters that do not add up, or are negative', () => {

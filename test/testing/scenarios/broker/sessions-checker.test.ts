@@ -1,9 +1,9 @@
 import {
   type ClientsAtEnd,
-  findClientFaults,
-  findDeliveryFaults,
-  findRetainedFaults,
-  findWillFaults,
+  findClientViolations,
+  findDeliveryViolations,
+  findRetainedViolations,
+  findWillViolations,
   type SentMessage,
 } from '../../../../src/testing/scenarios/broker/sessions-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
@@ -14,10 +14,11 @@ describe('testing/scenarios/broker/sessions-checker', () => {
     { payload: 'b', qos: 2, line: 'one', isPromised: true },
     { payload: 'c', qos: 1, line: 'two', isPromised: false },
   ];
-  const judge = (...got: string[]): string[] => findDeliveryFaults('r', sent, got, { isOnce: true, isOrdered: true });
+  const judge = (...got: string[]): string[] =>
+    findDeliveryViolations('r', sent, got, { isOnce: true, isOrdered: true });
   itAccepts('the promised messages', () => judge('a', 'b'));
   itAccepts('a repetition at QoS 1, and any order between two lines', () => judge('c', 'a', 'b', 'c'));
-  const judgeWills = (...got: string[]): string[] => findWillFaults(got, new Set([1, 3]));
+  const judgeWills = (...got: string[]): string[] => findWillViolations(got, new Set([1, 3]));
   itAccepts('a repeated will before the next connection', () =>
     judgeWills('online 1', 'offline 1', 'offline 1', 'online 3'),
   );
@@ -30,9 +31,9 @@ describe('testing/scenarios/broker/sessions-checker', () => {
   itRefuses('a repetition at QoS 2', /got a twice/, () => judge('a', 'b', 'a'));
   itRefuses('another order in one line', /b too early/, () => judge('b', 'a'));
 
-  itAccepts('the last retained message of a line', () => findRetainedFaults(sent, ['b'], true));
-  itRefuses('an older retained message', /a is retained/, () => findRetainedFaults(sent, ['a'], true));
-  itRefuses('no retained message, also after a partition', /is lost/, () => findRetainedFaults(sent, [], false));
+  itAccepts('the last retained message of a line', () => findRetainedViolations(sent, ['b'], true));
+  itRefuses('an older retained message', /a is retained/, () => findRetainedViolations(sent, ['a'], true));
+  itRefuses('no retained message, also after a partition', /is lost/, () => findRetainedViolations(sent, [], false));
 
   const [here, gone] = [
     { node: 'a', state: 'connected' },
@@ -40,7 +41,10 @@ describe('testing/scenarios/broker/sessions-checker', () => {
   ];
   const roamer = { clientId: 'r', newSessionCount: 1 };
   const end = (given: Partial<ClientsAtEnd>): string[] =>
-    findClientFaults({ twins: [here, gone], roamers: [roamer], devices: [here, gone], wills: ['b'], ...given }, true);
+    findClientViolations(
+      { twins: [here, gone], roamers: [roamer], devices: [here, gone], wills: ['b'], ...given },
+      true,
+    );
   itAccepts('one connection for an id, one session, and one will', () => end({}));
   itRefuses('two connections with one id', /one id/, () => end({ twins: [here, here] }));
   itRefuses('a second session', /lost its session/, () => end({ roamers: [{ ...roamer, newSessionCount: 2 }] }));

@@ -1,4 +1,4 @@
-import { findInterestFaults } from '../../../../src/testing/scenarios/bus/interest-checker.js';
+import { findInterestErrors } from '../../../../src/testing/scenarios/bus/interest-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/bus/interest-checker', () => {
@@ -9,7 +9,7 @@ describe('testing/scenarios/bus/interest-checker', () => {
 
 /** `a` and `b` want the topic, and `a` sends it to these nodes. */
 function judge(...sendsTo: string[]): readonly string[] {
-  return findInterestFaults([
+  return findInterestErrors([
     { node: 'a', topic: '/t', wants: true, sendsTo },
     { node: 'b', topic: '/t', wants: true, sendsTo: ['a'] },
     { node: 'c', topic: '/t', wants: false, sendsTo: ['b', 'a'] },

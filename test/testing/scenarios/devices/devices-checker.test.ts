@@ -1,10 +1,10 @@
 import type { DeviceStatus } from '../../../../src/features/devices/api.js';
 import {
-  type CommandFacts,
-  findCommandFault,
-  findFlickerFaults,
-  findRecordFaults,
-  findWatchFaults,
+  type ObservedCommand,
+  findCommandError,
+  findFlickerErrors,
+  findRecordErrors,
+  findWatchErrors,
 } from '../../../../src/testing/scenarios/devices/devices-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
@@ -14,12 +14,12 @@ describe('testing/scenarios/devices/devices-checker', () => {
     { device: 'd', node: 'b' },
   ];
   const away = [{ device: 'd', state: 'offline' } as DeviceStatus];
-  itAccepts('a record for each connection', () => findRecordFaults([here], [here]));
-  itRefuses('a record with another node', /d@b instead of d@a/, () => findRecordFaults([there], [here]));
-  itRefuses('a record without a connection', /say d@a instead/, () => findRecordFaults([here], []));
-  itRefuses('a connection without a record', /instead of d@a/, () => findRecordFaults([], [here]));
-  itAccepts('that another device than the steady one is away', () => findFlickerFaults(away, 'steady'));
-  itRefuses('that the steady device is away', /never left/, () => findFlickerFaults(away, 'd'));
+  itAccepts('a record for each connection', () => findRecordErrors([here], [here]));
+  itRefuses('a record with another node', /d@b instead of d@a/, () => findRecordErrors([there], [here]));
+  itRefuses('a record without a connection', /say d@a instead/, () => findRecordErrors([here], []));
+  itRefuses('a connection without a record', /instead of d@a/, () => findRecordErrors([], [here]));
+  itAccepts('that another device than the steady one is away', () => findFlickerErrors(away, 'steady'));
+  itRefuses('that the steady device is away', /never left/, () => findFlickerErrors(away, 'd'));
   itAccepts('a reply', () => judge({}));
   itAccepts('a refusal', () => judge({ name: 'refuse', result: 'refused' }));
   itAccepts('no answer from a device that gives none', () => judge({ name: 'ignore', result: 'no-answer' }));
@@ -58,9 +58,9 @@ describe('testing/scenarios/devices/devices-checker', () => {
 });
 
 /** Judges a command that differs in this way from one that was answered in a calm cluster. */
-function judge(facts: Partial<CommandFacts>): string[] {
+function judge(facts: Partial<ObservedCommand>): string[] {
   const answered = { name: 'answer', token: 7, result: 'replied', output: 7, received: 1 };
-  const fault = findCommandFault({
+  const fault = findCommandError({
     ...answered,
     wasConnected: true,
     wasCalm: true,
@@ -72,7 +72,7 @@ function judge(facts: Partial<CommandFacts>): string[] {
 }
 
 function watch(states: readonly DeviceStatus['state'][], connected: readonly string[]): readonly string[] {
-  return findWatchFaults(
+  return findWatchErrors(
     states.map((state) => ({ device: 'd', state })),
     new Set(connected),
   );

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findHistoryFaults, type SeenHistory } from '../../../../src/testing/scenarios/history/history-checker.js';
+import { findHistoryErrors, type SeenHistory } from '../../../../src/testing/scenarios/history/history-checker.js';
 import { historyScenario } from '../../../../src/testing/scenarios/history/history-scenario.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
@@ -13,7 +13,7 @@ const totalsOf = (count: number, sum: number): SeenHistory['totals'] => new Map(
 
 function judge(change: Partial<SeenHistory>, isQuiet = true): () => readonly string[] {
   const seen = { points: [point], totals: totalsOf(1, 10), devices: ['a/1'], ...change };
-  return () => findHistoryFaults({ sent, removed: new Set(['old/1']), isQuiet }, seen);
+  return () => findHistoryErrors({ sent, removed: new Set(['old/1']), isQuiet }, seen);
 }
 
 describe('the history checker', () => {

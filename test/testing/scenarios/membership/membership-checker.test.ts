@@ -1,5 +1,5 @@
 import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.js';
-import type { Watched } from '../../../../src/testing/scenarios/membership/watched.js';
+import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched.js';
 import { MembershipChecker } from '../../../../src/testing/scenarios/membership/membership-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
@@ -7,7 +7,7 @@ import { itAccepts, itRefuses } from '../../checker-cases.js';
 interface History {
   readonly told?: readonly (readonly [kind: MemberEvent['kind'], incarnation: number])[];
   readonly listed?: Member;
-  readonly own?: Partial<Watched>;
+  readonly own?: Partial<WatchedMembership>;
 }
 
 const a: Member = {
@@ -88,7 +88,12 @@ function judge({ told = [], listed, own = {} }: History): readonly string[] {
   const listeners: ((event: MemberEvent) => void)[] = [];
   const sound = { isUp: true, goneCount: 0, updateCount: 0, healthScore: 0, count: (): number => 0 };
   const members = (): Member[] => (listed === undefined ? [a] : [a, listed]);
-  const watched: Watched = { ...sound, self: a, members, listen: (listener) => void listeners.push(listener) };
+  const watched: WatchedMembership = {
+    ...sound,
+    self: a,
+    members,
+    listen: (listener) => void listeners.push(listener),
+  };
   checker.watch('a', watched);
   checker.watch('b', { ...sound, self: b, members: () => [b], listen: () => undefined });
   for (const [kind, incarnation] of told) {

@@ -11,7 +11,7 @@ import {
   ruleOf,
 } from '../../../../src/testing/scenarios/membership/membership-run.js';
 import { membershipScenario } from '../../../../src/testing/scenarios/membership/membership-scenario.js';
-import type { Watched } from '../../../../src/testing/scenarios/membership/watched.js';
+import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched.js';
 
 /** Failures of long searches, by what was wrong then. */
 const onceBroken: readonly { readonly seed: number; readonly was: string }[] = [
@@ -105,7 +105,7 @@ function withMember(event: MemberEvent, member: Partial<Member>): MemberEvent {
   return { ...event, member: { ...event.member, ...member } };
 }
 
-function ownOf(watched: Watched): Member {
+function ownOf(watched: WatchedMembership): Member {
   return watched.self;
 }
 
@@ -129,11 +129,14 @@ function listed(change: (member: Member) => Member): Wrap {
 }
 
 /** What it says of itself instead. */
-function over(self: (watched: Watched) => Member): Wrap {
+function over(self: (watched: WatchedMembership) => Member): Wrap {
   return (watched) => Object.defineProperty(derive(watched, {}), 'self', { get: () => self(watched) });
 }
 
-function derived(change: { updateCount?: () => number; members?: (watched: Watched) => readonly Member[] }): Wrap {
+function derived(change: {
+  updateCount?: () => number;
+  members?: (watched: WatchedMembership) => readonly Member[];
+}): Wrap {
   return (watched) => {
     const { updateCount, members } = change;
     const made = derive(watched, members === undefined ? {} : { members: () => members(watched) });
@@ -143,8 +146,11 @@ function derived(change: { updateCount?: () => number; members?: (watched: Watch
 }
 
 /** The same but for what is given; getters stay live. */
-function derive(watched: Watched, given: Partial<Pick<Watched, 'listen' | 'members'>>): Watched {
-  const made: Watched = Object.create(watched);
+function derive(
+  watched: WatchedMembership,
+  given: Partial<Pick<WatchedMembership, 'listen' | 'members'>>,
+): WatchedMembership {
+  const made: WatchedMembership = Object.create(watched);
   for (const [name, value] of Object.entries(given)) Object.defineProperty(made, name, { value });
   return made;
 }

@@ -1,7 +1,7 @@
 import {
-  findEventFaults,
-  findInstanceFaults,
-  findViewFaults,
+  findEventErrors,
+  findInstanceErrors,
+  findViewErrors,
   type NodeView,
 } from '../../../../src/testing/scenarios/node/node-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
@@ -9,14 +9,14 @@ import { itAccepts, itRefuses } from '../../checker-cases.js';
 describe('testing/scenarios/node/node-checker', () => {
   const names = ['a', 'b'];
   const see = (...others: NodeView['members']): string[] =>
-    findViewFaults(names, [{ name: 'a', members: [{ name: 'a', status: 'alive' }, ...others] }]);
+    findViewErrors(names, [{ name: 'a', members: [{ name: 'a', status: 'alive' }, ...others] }]);
   itAccepts('a view with all nodes', () => see({ name: 'b', status: 'alive' }));
   itRefuses('a missing member', /a sees a alive after/, () => see());
   itRefuses('a member that stays suspect', /b suspect/, () => see({ name: 'b', status: 'suspect' }));
-  itAccepts('an instance on each node', () => findInstanceFaults(names, 'a', ['b', 'a']));
-  itRefuses('a missing instance', /knows a as/, () => findInstanceFaults(names, 'a', ['a']));
-  itRefuses('an instance that is there twice', /knows a,a/, () => findInstanceFaults(names, 'a', ['a', 'a']));
-  itAccepts('an event that each node got once', () => findEventFaults(names, 'a', names));
-  itRefuses('a lost event', /b got .* 0 times/, () => findEventFaults(names, 'a', ['a']));
-  itRefuses('a repeated event', /b got .* 2 times/, () => findEventFaults(names, 'a', ['a', 'b', 'b']));
+  itAccepts('an instance on each node', () => findInstanceErrors(names, 'a', ['b', 'a']));
+  itRefuses('a missing instance', /knows a as/, () => findInstanceErrors(names, 'a', ['a']));
+  itRefuses('an instance that is there twice', /knows a,a/, () => findInstanceErrors(names, 'a', ['a', 'a']));
+  itAccepts('an event that each node got once', () => findEventErrors(names, 'a', names));
+  itRefuses('a lost event', /b got .* 0 times/, () => findEventErrors(names, 'a', ['a']));
+  itRefuses('a repeated event', /b got .* 2 times/, () => findEventErrors(names, 'a', ['a', 'b', 'b']));
 });

@@ -1,5 +1,5 @@
 import type { RolloutDeviceState } from '../../../../src/features/rollouts/api.js';
-import { type DeviceTruth, RolloutChecker } from '../../../../src/testing/scenarios/rollouts/rollout-checker.js';
+import { type DeviceOutcome, RolloutChecker } from '../../../../src/testing/scenarios/rollouts/rollout-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/rollouts/rollout-checker', () => {
@@ -48,6 +48,6 @@ function judge(play: (checker: RolloutChecker) => void): readonly string[] {
   return checker.faults;
 }
 
-function end(checker: RolloutChecker, state: RolloutDeviceState, truth: DeviceTruth, device = 'a'): void {
+function end(checker: RolloutChecker, state: RolloutDeviceState, truth: DeviceOutcome, device = 'a'): void {
   checker.checkDone({ state: 'done' }, [{ device, state }], new Map([[device, truth]]));
 }

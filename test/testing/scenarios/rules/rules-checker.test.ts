@@ -6,9 +6,13 @@ import type {
   SentEvent,
   TakenEvent,
 } from '../../../../src/testing/scenarios/rules/rule-history.js';
-import { textToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
+import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
-import { findEndFaults, findRuleFaults, type RuleEnd } from '../../../../src/testing/scenarios/rules/rules-checker.js';
+import {
+  findFinalStateErrors,
+  findRuleErrors,
+  type RuleFinalState,
+} from '../../../../src/testing/scenarios/rules/rules-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 const keyed = 'from: /in/{device}\neach: device\n';
@@ -123,7 +127,8 @@ describe('testing/scenarios/rules/rules-checker', () => {
     ];
     const runs = outputs.map((output) => run(output, 0));
     const idle = { pending: 0, error: undefined };
-    const end = (given: Partial<RuleEnd>): string[] => findEndFaults(runs, { listed: ['y'], nodes: [idle], ...given });
+    const end = (given: Partial<RuleFinalState>): string[] =>
+      findFinalStateErrors(runs, { listed: ['y'], nodes: [idle], ...given });
     itAccepts('a list of the alarms that were raised and not cleared', () => end({}));
     itRefuses('a list without an open alarm', /messages say y/, () => end({ listed: [] }));
     itRefuses('a list with a cleared alarm', /has the alarms x,y/, () => end({ listed: ['x', 'y'] }));
@@ -133,9 +138,9 @@ describe('testing/scenarios/rules/rules-checker', () => {
 });
 
 function judge(text: string, history: Partial<RuleHistory>): string[] {
-  const [rule] = textToRules(`name: r\n${text}\nto: /out`, new Simulator({ seed: 1 }));
+  const [rule] = yamlToRules(`name: r\n${text}\nto: /out`, new Simulator({ seed: 1 }));
   assert.ok(rule !== undefined);
-  return findRuleFaults(rule.plan, { startMs: 0, endMs: 4000, sent: [], taken: [], runs: [], outages: [], ...history });
+  return findRuleErrors(rule.plan, { startMs: 0, endMs: 4000, sent: [], taken: [], runs: [], outages: [], ...history });
 }
 
 function sent(value: number, sentMs: number): SentEvent {

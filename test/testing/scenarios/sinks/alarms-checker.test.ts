@@ -1,9 +1,9 @@
-import { findAlarmFaults } from '../../../../src/testing/scenarios/sinks/alarms-checker.js';
+import { findAlarmErrors } from '../../../../src/testing/scenarios/sinks/alarms-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 function judge(changeCount: number, openCount = 0): () => string[] {
   const changes = ['other', ...Array.from({ length: changeCount }, () => 'd')];
-  return () => findAlarmFaults([{ name: 'd', acknowledged: [false, true, true, false], openCount }], changes);
+  return () => findAlarmErrors([{ name: 'd', acknowledged: [false, true, true, false], openCount }], changes);
 }
 
 describe('testing/scenarios/sinks/alarms-checker', () => {

@@ -1,8 +1,8 @@
-import { findNewestFaults } from '../../../../src/testing/scenarios/sinks/newest-checker.js';
+import { findNewestErrors } from '../../../../src/testing/scenarios/sinks/newest-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 function judge(newest: number, latest: unknown, hasAlarm: boolean): () => string[] {
-  return () => findNewestFaults([{ name: 'b', newest, latest, hasAlarm }]);
+  return () => findNewestErrors([{ name: 'b', newest, latest, hasAlarm }]);
 }
 
 describe('testing/scenarios/sinks/newest-checker', () => {

@@ -1,4 +1,4 @@
-import { findReportFaults, type TakenReports } from '../../../../src/testing/scenarios/sinks/reports-checker.js';
+import { findReportErrors, type SinkContents } from '../../../../src/testing/scenarios/sinks/reports-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/sinks/reports-checker', () => {
@@ -8,8 +8,8 @@ describe('testing/scenarios/sinks/reports-checker', () => {
     { name: 'open', isAcknowledged: false, sendsMax: 1 },
   ];
   const both = ['once', 'twice'];
-  const judge = (wrong: Partial<TakenReports>) => () =>
-    findReportFaults(sent, { records: both, alarms: both, tickets: both, bridged: both, ...wrong });
+  const judge = (wrong: Partial<SinkContents>) => () =>
+    findReportErrors(sent, { records: both, alarms: both, tickets: both, bridged: both, ...wrong });
 
   itAccepts('each acknowledged report at each sink', judge({}));
   itAccepts('a report that its device has sent twice', judge({ records: [...both, 'twice', 'open'] }));

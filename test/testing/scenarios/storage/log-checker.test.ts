@@ -1,4 +1,4 @@
-import { type CheckerRules, LogChecker, type LogSight } from '../../../../src/testing/scenarios/storage/log-checker.js';
+import { type CheckerRules, LogChecker, type LogScan } from '../../../../src/testing/scenarios/storage/log-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/storage/log-checker', () => {
@@ -98,7 +98,7 @@ function judge(play: (checker: LogChecker) => void, rules: Partial<CheckerRules>
   return checker.faults;
 }
 
-function open(checker: LogChecker, numbers: readonly number[], gaps: LogSight['gaps'] = []): void {
+function open(checker: LogChecker, numbers: readonly number[], gaps: LogScan['gaps'] = []): void {
   const records = numbers.map((number) => ({ number, sequence: number, life: 1 }));
   checker.opened({ first: 0, next: 3, records, gaps, lostFrom: undefined }, 'written');
 }

@@ -1,5 +1,5 @@
 import type { StreamEvent } from '../../../../src/state/streams/api.js';
-import { CopiesChecker } from '../../../../src/testing/scenarios/streams/copies-checker.js';
+import { ReplicationChecker } from '../../../../src/testing/scenarios/streams/copies-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/streams/copies-checker', () => {
@@ -27,7 +27,7 @@ describe('testing/scenarios/streams/copies-checker', () => {
 
 /** The value 1 has a receipt, and the consumer has handled 1 and 2. A reader finds `events`. */
 function judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
-  const checker = new CopiesChecker();
+  const checker = new ReplicationChecker();
   checker.acknowledge(1, 0);
   for (const event of [record(1, 0), record(2, 1)]) checker.handle(event);
   return checker.judge(events, keepsSequences);

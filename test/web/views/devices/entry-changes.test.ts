@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict';
-import { drawSecret, findChanges, readSetting, settingsToPairs } from '../../../../web/views/devices/entry-changes.js';
+import {
+  generateSecret,
+  findChanges,
+  readSetting,
+  settingsToPairs,
+} from '../../../../web/views/devices/entry-changes.js';
 
 describe('the device editor', () => {
   it('sends only changes, and sends an empty string to remove a value', () => {
@@ -23,7 +28,7 @@ describe('the device editor', () => {
   });
 
   it('generates a different secret each time', () => {
-    assert.match(drawSecret(), /^[a-z\d]{24}$/);
-    assert.notEqual(drawSecret(), drawSecret());
+    assert.match(generateSecret(), /^[a-z\d]{24}$/);
+    assert.notEqual(generateSecret(), generateSecret());
   });
 });

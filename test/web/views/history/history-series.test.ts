@@ -4,7 +4,7 @@ import { flattenReadings } from '../../../../src/features/history/intake/flatten
 import { reportToPoint, seriesToCsv } from '../../../../web/views/history/history-csv.js';
 import {
   addOlderSeries,
-  answerToSeries,
+  resultToSeries,
   findHistory,
   joinNames,
   reportsToSeries,
@@ -57,7 +57,7 @@ describe('the series of the history page', () => {
       [0, null, true, '9007199254740994'],
       ['on', '12', null, null],
     ].map((last) => ({ group: 'a/1', property: 'x', values: { last } }));
-    const found = answerToSeries({ timesMs: [1, 2, 3, 4], series }, 'last');
+    const found = resultToSeries({ timesMs: [1, 2, 3, 4], series }, 'last');
     assert.deepEqual(
       found.map(({ points }) => points),
       [

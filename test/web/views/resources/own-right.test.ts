@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { losesOwnRight } from '../../../../web/views/resources/own-right.js';
+import { losesOwnPermission } from '../../../../web/views/resources/own-right.js';
 
 function loses(account: string, id: string, after: string): boolean {
   const stored = new Map([
     ['account/ann', account],
     ['role/admin', "manage: ['*']"],
   ]);
-  return losesOwnRight('ann', stored, [{ id, after }]);
+  return losesOwnPermission('ann', stored, [{ id, after }]);
 }
 
 describe('the permission of the current user to manage resources', () => {

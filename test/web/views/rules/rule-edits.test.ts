@@ -1,30 +1,35 @@
 import assert from 'node:assert/strict';
 import { readTypedYaml } from '../../../../web/forms/yaml-edit.js';
 import { conditionToText, findCondition } from '../../../../web/views/rules/conditions.js';
-import { askForMissing, keepGuard, ownCondition, setOwnCondition } from '../../../../web/views/rules/rule-guard.js';
-import { Spot } from '../../../../web/views/rules/spot.js';
-import { addWindow, leaveWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.js';
+import {
+  findMissingPrompt,
+  updateGuard,
+  ownCondition,
+  setOwnCondition,
+} from '../../../../web/views/rules/rule-guard.js';
+import { YamlCursor } from '../../../../web/views/rules/spot.js';
+import { addWindow, detachAlarmFromWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.js';
 import { outputsOf } from '../../../features/rules/trial-fixture.js';
 
 const head = 'name: r\nfrom: /in/{device}\neach: device\n';
 const [t, p] = ['value.properties.t', 'value.properties.p'];
 
-function open(text: string, change: ConstructorParameters<typeof Spot>[1] = () => undefined): Spot {
+function open(text: string, change: ConstructorParameters<typeof YamlCursor>[1] = () => undefined): YamlCursor {
   const read = readTypedYaml(text);
   assert.ok('value' in read);
-  return new Spot(read.value, change);
+  return new YamlCursor(read.value, change);
 }
 
 /** Each step is one click. */
-function compose(...steps: ((rule: Spot) => void)[]): string {
+function compose(...steps: ((rule: YamlCursor) => void)[]): string {
   let text = head;
-  const change = (edit: (old: string) => string): void => void (text = keepGuard(text, edit(text)));
+  const change = (edit: (old: string) => string): void => void (text = updateGuard(text, edit(text)));
   for (const step of steps) step(open(text, change));
   return text;
 }
 
-const raise = (text: string) => (rule: Spot) => rule.field('alarm').field('raise').set(text);
-const withWindow = (rule: Spot): void => addWindow(rule, ['average', { avg: p }]);
+const raise = (text: string) => (rule: YamlCursor) => rule.field('alarm').field('raise').set(text);
+const withWindow = (rule: YamlCursor): void => addWindow(rule, ['average', { avg: p }]);
 
 /** The changes of the alarm, and the failures. */
 async function changesOf(text: string, ...reports: object[]): Promise<string[]> {
@@ -64,7 +69,7 @@ describe('a composed rule', () => {
 
   it('keeps the condition of its author separate from the generated guard', () => {
     const own = 'device == "a" || device == "b"';
-    const steps = [raise(`${p} > 1`), (rule: Spot) => setOwnCondition(rule, own), raise(`${t} > 1`)];
+    const steps = [raise(`${p} > 1`), (rule: YamlCursor) => setOwnCondition(rule, own), raise(`${t} > 1`)];
     const rule = open(compose(...steps));
     assert.deepEqual([rule.field('where').text, ownCondition(rule)], [`has(${t}) && (${own})`, own]);
     assert.equal(
@@ -84,13 +89,16 @@ describe('a composed rule', () => {
     const text = compose(raise(`${t} > 80`), withWindow);
     assert.deepEqual(await changesOf(text, { t: 20 }, { t: 30 }, { firmware: '2.10' }, { t: 90 }), []);
     assert.deepEqual(await changesOf(text, { t: 90 }, { t: 80 }), ['raised', 'cleared']);
-    assert.equal(open(compose(raise(`${t} > 80`), withWindow, leaveWindow)).field('alarm').text, `raise: ${t} > 80`);
+    assert.equal(
+      open(compose(raise(`${t} > 80`), withWindow, detachAlarmFromWindow)).field('alarm').text,
+      `raise: ${t} > 80`,
+    );
     assert.equal(readsLastEvent(open(text)), false);
     assert.equal(readsLastEvent(open(compose(raise(`${t} * 2 > 80`), withWindow))), true);
   });
 
   it('prompts in plain words for the missing parts of a comparison', () => {
-    const ask = (text: string): unknown => askForMissing(open(compose(raise(text))), ['alarm', 'raise']);
+    const ask = (text: string): unknown => findMissingPrompt(open(compose(raise(text))), ['alarm', 'raise']);
     assert.deepEqual(['value.properties. >', `${t} >`, '', `${t} > 1`].map(ask), [
       'Type the name of the property.',
       'Type the value to compare with.',

@@ -5,9 +5,9 @@ import {
   findDeviceSource,
   findOffers,
   sourceToPattern,
-  usualKeyOf,
+  defaultKeyOf,
 } from '../../../../web/views/rules/sources.js';
-import { Spot } from '../../../../web/views/rules/spot.js';
+import { YamlCursor } from '../../../../web/views/rules/spot.js';
 
 const number = { type: 'number' } as const;
 const boiler = {
@@ -16,7 +16,7 @@ const boiler = {
   events: { leak: { data: { type: 'object', fields: { liters: number } } } },
 } as const;
 const offersOf = (rule: object, phase: 'event' | 'action') =>
-  findOffers(new Spot(rule, () => undefined), [boiler], phase);
+  findOffers(new YamlCursor(rule, () => undefined), [boiler], phase);
 
 describe('the sources of the composer', () => {
   it('write and read the patterns of devices, with names as the bus escapes them', () => {
@@ -29,8 +29,8 @@ describe('the sources of the composer', () => {
   });
 
   it('keep the devices of different products apart', () => {
-    assert.equal(usualKeyOf('/device/{product}/{device}/message/event/{event}'), 'product + "/" + device');
-    assert.equal(usualKeyOf(['/a/{id}/{x}', '/b/{id}']), 'id');
+    assert.equal(defaultKeyOf('/device/{product}/{device}/message/event/{event}'), 'product + "/" + device');
+    assert.equal(defaultKeyOf(['/a/{id}/{x}', '/b/{id}']), 'id');
   });
 
   it('offer the fields that are available in each phase', () => {

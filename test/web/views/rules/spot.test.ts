@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { pathInYaml, readTypedYaml } from '../../../../web/forms/yaml-edit.js';
-import { Spot } from '../../../../web/views/rules/spot.js';
+import { YamlCursor } from '../../../../web/views/rules/spot.js';
 
-function changed(text: string, change: (rule: Spot) => void): string {
+function changed(text: string, change: (rule: YamlCursor) => void): string {
   const read = readTypedYaml(text);
   assert.ok('value' in read);
   let result = text;
-  change(new Spot(read.value, (edit) => void (result = edit(result))));
+  change(new YamlCursor(read.value, (edit) => void (result = edit(result))));
   return result;
 }
 
