@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { expectedOf } from '../src/config/faults.js';
+import { expectedOf } from '../src/config/field-errors.js';
 import { type Field, formOf, isData, type Shape, unitNameOf } from '../src/config/field.js';
 import { defaultOf } from '../src/config/json-schema.js';
 import { durationToText, sizeToText } from '../src/config/units.js';

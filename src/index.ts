@@ -300,7 +300,7 @@ export type {
   RegistryWatchOptions,
   RegistryWriteOptions,
 } from './state/registry/api.js';
-export type { ProcessFacts } from './base/process-facts.js';
+export type { ProcessFacts } from './base/process-info.js';
 export type {
   ChangeFollower,
   CommitResult,
@@ -559,7 +559,7 @@ export type {
   ResourceStage,
   RunningResource,
 } from './host/resource-kind.js';
-export type { Concern, RaisedConcern, WeakPoint } from './host/concerns.js';
+export type { Concern, RaisedConcern, WeakPoint } from './host/node-health.js';
 export type { Lag } from './host/lag.js';
 export { type Readiness, readinessOf } from './host/readiness.js';
 export type { Startup, StartupPart } from './host/startup.js';

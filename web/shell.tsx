@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
 import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../src/console/access/session-answers.js';
+import type { SessionInfo } from '../src/console/access/session-handlers.js';
 import { address } from './data/addresses.js';
 import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
 import { useModuleProblems } from './data/module-problems.js';
-import { linkTo, viewName } from './data/place.js';
+import { linkTo, viewName } from './data/routing.js';
 import { NextStep, Notice, Text } from './ui/basics.js';
 import { ChangePassword } from './ui/change-password.js';
 import { useWork } from './ui/forms.js';

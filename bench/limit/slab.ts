@@ -5,7 +5,7 @@
  */
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
-import { writeDirectly } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-directly.js';
 import type { Awake } from './awake.js';
 
 const slabBytes = 64 * 1024;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
-import { writeDirectly } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-directly.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
 import { importPeer } from '../harness/load.js';

@@ -7,7 +7,7 @@ import { existsSync, fdatasync, openSync, readFileSync, writeSync } from 'node:f
 import { rename, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { writeDirectly } from '../../src/io/transport/write-at-once.js';
+import { writeDirectly } from '../../src/io/transport/write-directly.js';
 import { beatMs } from '../../src/state/sinks/beat.js';
 import { quietLimits } from '../../src/state/sinks/linger.js';
 import type { Actor, Roles } from '../harness/agent.js';

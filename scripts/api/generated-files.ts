@@ -14,7 +14,7 @@ export const generatedFiles: ReadonlyMap<string, () => string | Promise<string>>
   () => string | Promise<string>
 >([
   ['web/data/known-operations.ts', createKnownOperations],
-  ['src/console/answer-schemas.ts', createAnswerSchemas],
+  ['src/console/response-schemas.ts', createAnswerSchemas],
   ['src/node/guests/audited-methods.ts', createAuditedMethods],
   [reference, () => createHttpReference(readFileSync(reference, 'utf8'))],
 ]);

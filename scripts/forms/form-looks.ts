@@ -3,7 +3,7 @@
  * of a group or field, such as `product.properties.unit`. A field that is not named here still gets its input.
  */
 import { adminAreas } from '../../src/cluster/access/api.js';
-import { limitsOf } from '../../src/features/devices/models/own-model.js';
+import { limitsOf } from '../../src/features/devices/models/native-model.js';
 import { type FormSchema, itemOf } from '../../web/forms/form-schema.js';
 
 /** Keywords for the schema of a field, or what changes it. */

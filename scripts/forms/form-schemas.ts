@@ -14,7 +14,7 @@ import {
 import { descriptionOf, defaultOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
 import { tokenPermissions } from '../../src/node/logins/stored-token.js';
-import { builtInConnectors } from '../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../src/features/bridges/built-in-connectors.js';
 import { bridgeFieldsOf } from '../../src/features/bridges/options.js';
 import { tenantKinds } from '../../src/state/resources/tenant-documents.js';
 import type { DeclaredKinds, FormSchema, Variant } from '../../web/forms/form-schema.js';

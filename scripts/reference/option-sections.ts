@@ -34,14 +34,14 @@ const sections: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'Sending options': 'sendTimeout batch rate retry',
     'Queue options': 'queue whenSplit',
   },
-  endFields: {
+  connectorFields: {
     'Options of several connectors': 'clientId compression group start',
     'MQTT options': 'protoVer probeClientId cleanStart keepalive maxInflight noLocalV4 connProperties will',
     'HTTP options': 'format headers secret proxy healthPath',
     'Kafka options': 'sasl idempotent createTopics partitioner sessionTimeout decodedMax',
     'JetStream and RocketMQ options': 'credentials domain handshakeFirst namespace',
   },
-  endForwardFields: {
+  connectorForwardFields: {
     'Broker forward options': 'qos retain partition mode maxLength tag brokers ordered',
     'HTTP forward options': 'idField documentId tags time integers paths',
     'SQL forward options': 'table columns idColumn timeColumn valueColumn each upsert upsertTime createTable history',

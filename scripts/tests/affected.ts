@@ -19,7 +19,7 @@ export function findUnitTests(changed: readonly string[], tests: readonly string
   return tests.filter((path) => selected.has(path) || selected.has(posix.dirname(path)));
 }
 
-const connectors = 'src/features/bridges/ends';
+const connectors = 'src/features/bridges/connectors';
 const protocols = 'src/features/devices/protocols';
 
 /**

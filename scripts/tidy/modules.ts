@@ -35,7 +35,7 @@ export const folders: readonly string[] = [
 ];
 
 const usesRxjs = /^(cluster\/(membership|bus|rpc)|host|state|features|node|testing)\//;
-const bridgeEnds = /^features\/bridges\/ends\//;
+const connectors = /^features\/bridges\/connectors\//;
 
 /** Files of features that use Node.js themselves. All others use it through `io/`. */
 const featuresWithNode = [
@@ -45,9 +45,9 @@ const featuresWithNode = [
   /^features\/files\/(http\/|(content-stream|upload|download)\.ts$)/,
   /^features\/devices\/(protocols\/sparkplug\/payload-parts|simulated\/start-simulation)\.ts$/,
   /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
-  /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|trial\/trial-clock)\.ts$/,
-  /^features\/bridges\/(ends\/|file-tools\.ts$)/,
-  /^features\/operations\/(backup-folder|machine-checks|mqtt-load)\.ts$/,
+  /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|dry-run\/dry-run-clock)\.ts$/,
+  /^features\/bridges\/(connectors\/|file-tools\.ts$)/,
+  /^features\/operations\/(backup-directory|machine-checks|mqtt-load)\.ts$/,
 ];
 
 /** What the source may use from outside. */
@@ -84,15 +84,15 @@ export const permits: readonly Permit[] = [
   { name: /^mqtt-packet$/, files: /^testing\/scenarios\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
-  { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
+  { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/connectors)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|postgresql-client)\.ts$/ },
   {
     name: /^(pg|mysql2|nodemailer|serialport|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
     files: /^io\/nodejs\/optional-peers\.ts$/,
     dynamic: true,
   },
-  { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client)$/, files: bridgeEnds, dynamic: true },
-  { name: /^(rocketmq-client-nodejs|google-protobuf)\//, files: bridgeEnds, dynamic: true },
+  { name: /^(@platformatic\/kafka|@nats-io\/.+|@redis\/client)$/, files: connectors, dynamic: true },
+  { name: /^(rocketmq-client-nodejs|google-protobuf)\//, files: connectors, dynamic: true },
   { name: /^(commander|log-update)$/, files: /^cli\// },
   { name: /^picocolors$/, files: /^cli\/|\/commands\// },
   { name: /^@nestjs\/(common|core|microservices)$/, files: /^clients\/nestjs\// },
@@ -100,7 +100,7 @@ export const permits: readonly Permit[] = [
 
 /** Files that may name `Buffer`, because the sockets or parsers that they use do. All others use `Uint8Array`. */
 export const mayNameBuffer: RegExp =
-  /^src\/(io\/(codec|transport|http-client|sql|tls)|state\/registry\/external|features\/(bridges\/ends|broker\/gateway|devices\/network))\//;
+  /^src\/(io\/(codec|transport|http-client|sql|tls)|state\/registry\/external|features\/(bridges\/connectors|broker\/gateway|devices\/network))\//;
 
 /** Files that load modules of users, whose names are known at run time only. */
 export const loadsModules: RegExp =
@@ -110,7 +110,7 @@ export const loadsModules: RegExp =
 export const realTime: readonly RegExp[] = [
   /^src\/(io\/nodejs|clients\/browser)\//,
   /^src\/(base\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
-  /^src\/features\/(devices\/products\/load-protocol|rules\/trial\/trial-clock|operations\/machine-checks)\.ts$/,
+  /^src\/features\/(devices\/products\/load-protocol|rules\/dry-run\/dry-run-clock|operations\/machine-checks)\.ts$/,
   /^src\/testing\/(sim-cli|real-[\w-]+)\.ts$/,
 ];
 

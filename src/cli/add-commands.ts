@@ -1,6 +1,6 @@
 import { type Command as Parser, Option } from 'commander';
 import { defaultPort } from '../cluster/membership/node-profiles.js';
-import { expectedOf } from '../config/faults.js';
+import { expectedOf } from '../config/field-errors.js';
 import { type Field, formOf, type ResolvedShape, type Shape } from '../config/field.js';
 import { duration, fields } from '../config/kinds.js';
 import { read } from '../config/read.js';

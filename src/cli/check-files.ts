@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { findYamlWarnings } from '../config/doubtful-texts.js';
+import { findYamlWarnings } from '../config/yaml-warnings.js';
 import { formOf } from '../config/field.js';
-import { isRecord } from '../config/faults.js';
+import { isRecord } from '../config/field-errors.js';
 import { findField } from '../config/read.js';
 import { standIn } from '../config/read-leaf.js';
 import { decodeTextFile } from '../config/text-file.js';

@@ -17,7 +17,7 @@ import type { Terminal } from '../host/commands/terminal.js';
 import { textToValue } from '../host/commands/text-to-value.js';
 import type { BuiltInService, Wire } from '../host/operations/wire.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
-import { readProcessUser } from '../io/nodejs/process-facts.js';
+import { readProcessUser } from '../io/nodejs/process-info.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { openClient } from './login/console-client.js';
 import { findLogin } from './login/saved-login.js';

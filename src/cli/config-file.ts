@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { isRecord } from '../config/faults.js';
+import { isRecord } from '../config/field-errors.js';
 import type { Variables } from '../config/field.js';
 import { findField, read } from '../config/read.js';
 import { decodeTextFile } from '../config/text-file.js';

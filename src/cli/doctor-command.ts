@@ -21,7 +21,7 @@ import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import { type Flags, readVariable } from '../config/settings.js';
 import { type Address, addressToText, findAddress } from '../base/address.js';
-import { readProcessInfo } from '../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../io/nodejs/process-info.js';
 import { openClient } from './login/console-client.js';
 import { findLogin, type Login } from './login/saved-login.js';
 import { type NodeConfig, resolveNodeConfig } from './node-config.js';

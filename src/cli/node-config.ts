@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { lan } from '../cluster/membership/node-profiles.js';
-import { isRecord } from '../config/faults.js';
+import { isRecord } from '../config/field-errors.js';
 import type { Resolved, Shape, Variables } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';

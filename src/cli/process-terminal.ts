@@ -75,7 +75,7 @@ function isInteractive(): boolean {
 }
 
 async function confirm(question: string, timeoutMs: number, signal: AbortSignal): Promise<boolean | undefined> {
-  const { promptYesOrNo, isInForeground } = await import('./ask-yes-or-no.js');
+  const { promptYesOrNo, isInForeground } = await import('./prompt-yes-or-no.js');
   const options = { input: process.stdin, output: process.stderr, terminal: isInForeground(), signal };
   return promptYesOrNo(question, timeoutMs, new NodeClock(), options);
 }

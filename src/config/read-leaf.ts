@@ -2,7 +2,7 @@ import { is } from 'valibot';
 import { errorText, withoutCode } from '../base/errors.js';
 import type { Field, LeafForm, ReadContext, ReadOptions } from './field.js';
 import { schemaOf } from './leaf-schema.js';
-import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
+import { expectedOf, isRecord, pathToText, report, reportExpected } from './field-errors.js';
 import {
   checkVariablePrefix,
   findPlaceholderWarning,

@@ -12,7 +12,7 @@ import {
   unitNameOf,
 } from './field.js';
 import { readLeaf } from './read-leaf.js';
-import { expectedOf, isRecord, pathToText, report, reportExpected } from './faults.js';
+import { expectedOf, isRecord, pathToText, report, reportExpected } from './field-errors.js';
 import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-names.js';
 
 /**

@@ -12,7 +12,7 @@ import {
   type YAMLSeq,
 } from 'yaml';
 import { countSteps, type Sliced } from '../base/time/slices.js';
-import { byOffset } from './yaml-pieces.js';
+import { byOffset } from './yaml-chunked-composer.js';
 
 /** The results of a single walk over a YAML tree, so that its readers need no walk of their own. */
 export interface YamlSurvey {

@@ -20,7 +20,7 @@ import { ClusterError, readField } from '../base/errors.js';
 import { finishNow, type Sliced, SliceQueue } from '../base/time/slices.js';
 import type { FieldPath } from './field.js';
 import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
-import { ChunkedComposer } from './yaml-pieces.js';
+import { ChunkedComposer } from './yaml-chunked-composer.js';
 import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
 import { findCommonYamlMistake, nanomqBlock, repairYaml } from './yaml-text.js';
 import { notPlain, treeToValue } from './yaml-values.js';

@@ -4,7 +4,7 @@ import { withoutUndefined } from '../base/option-checks.js';
 import { endsInTime } from '../base/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
 import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.js';
-import { callWire } from '../host/operations/ask-nodes.js';
+import { callWire } from '../host/operations/call-nodes.js';
 import { nodeWires, type SummaryStats } from '../node/operations.js';
 import type { ConsoleNode } from './console-node.js';
 

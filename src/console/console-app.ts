@@ -13,7 +13,7 @@ import type { InvokeOptions } from '../cluster/rpc/api.js';
 import { duration } from '../config/kinds.js';
 import type { AuditChange } from '../host/audit-log.js';
 import { readinessOf } from '../host/readiness.js';
-import { callWire } from '../host/operations/ask-nodes.js';
+import { callWire } from '../host/operations/call-nodes.js';
 import { findSubject } from '../host/operations/audit-rule.js';
 import { Live, toMessage } from '../host/operations/live.js';
 import { findNamedPermission, type Operation } from '../host/operations/operation.js';
@@ -22,10 +22,10 @@ import { changePassword, type PasswordParts, requireOwnPassword } from './access
 import { Caller } from '../node/logins/caller.js';
 import { handlePreflight, findCorsOrigin } from './access/cors.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
-import { sessionHandlers } from './access/session-answers.js';
+import { sessionHandlers } from './access/session-handlers.js';
 import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
-import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-answer.js';
+import { errorToResponse, jsonResponse, longJsonResponse, refusal, textResponse } from './error-response.js';
 import {
   type ConsoleResponse,
   bodyBytesMax,
@@ -35,7 +35,7 @@ import {
   type PlainResponse,
   readHeader,
 } from './http-message.js';
-import { pageResponse, type ReadPage } from './page-answer.js';
+import { pageResponse, type ReadPage } from './page-response.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { KeyLimit } from '../base/time/rate-limit.js';
 import { SliceQueue } from '../base/time/slices.js';

@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/logger.js';
 import { every } from '../base/time/every.js';
 import type { ConsoleApp, ConsoleParts } from './console-app.js';
-import { refusal } from './error-answer.js';
+import { refusal } from './error-response.js';
 import type { ConsoleRequest, LiveResponse, PlainResponse } from './http-message.js';
 import { emptyBytes } from '../base/bytes.js';
 import type { ConsolePort } from './access/console-port.js';

@@ -7,11 +7,11 @@ import { every } from '../base/time/every.js';
 import { jsonToMessage, toMessage } from '../host/operations/live.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
 import { type JsonAffixes, writeResponseJson } from '../io/codec/json-writer.js';
-import { textToBytesInSlices } from '../io/codec/text-bytes.js';
+import { textToBytesInSlices } from '../io/codec/utf8-builder.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from '../node/logins/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
-import { ValueJsonCache } from './written-value.js';
+import { ValueJsonCache } from './value-json-cache.js';
 
 /** What a viewer has requested to see. */
 export interface FeedRequest {

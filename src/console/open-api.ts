@@ -3,9 +3,9 @@ import { fields } from '../config/kinds.js';
 import { packageVersion } from '../base/version.js';
 import type { ServicePaths } from './clients/service-paths.js';
 import type { Route } from './route.js';
-import { answerSchemas, namedSchemas } from './answer-schemas.js';
+import { answerSchemas, namedSchemas } from './response-schemas.js';
 import { describePermissions } from '../host/operations/operation.js';
-import { isRecord } from '../config/faults.js';
+import { isRecord } from '../config/field-errors.js';
 
 /** Describes the routes as an OpenAPI 3.1 document. */
 export function describeRoutes(routes: readonly Route[], services: ServicePaths): unknown {

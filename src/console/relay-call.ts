@@ -7,7 +7,7 @@ import { base64ToBytes } from '../base/base64.js';
 import { ClusterError, readField } from '../base/errors.js';
 import { toHeapBytes } from '../base/heap-bytes.js';
 import { withoutUndefined } from '../base/option-checks.js';
-import { callWire, follow } from '../host/operations/ask-nodes.js';
+import { callWire, follow } from '../host/operations/call-nodes.js';
 import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
 import { type Live, liveItems } from '../host/operations/live.js';
 import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.js';

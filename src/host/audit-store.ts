@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../base/clock.js';
 import { readField } from '../base/errors.js';
-import { WarningLog } from '../base/fault-log.js';
+import { WarningLog } from '../base/warning-log.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateChange, StateStore } from '../io/storage/state-store.js';
 import type { HostNode } from './host-node.js';

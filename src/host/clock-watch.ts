@@ -9,7 +9,7 @@ import { clockChecks, majorityMs, readMachineMs } from '../base/time/cautious-ti
 import { ClockCheck, type ClockError, farJumpMs, lagMsMax, probationMs } from '../base/time/clock-check.js';
 import { nextOnGrid } from '../base/time/grid.js';
 import { clockMetrics } from './clock-metrics.js';
-import { type Concern, healthOf } from './concerns.js';
+import { type Concern, healthOf } from './node-health.js';
 import type { NodeEnvironment } from './environment.js';
 import type { FeatureHost } from './feature.js';
 

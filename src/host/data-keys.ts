@@ -4,7 +4,7 @@ import { Listeners } from '../base/listeners.js';
 import type { Logger } from '../base/logger.js';
 import type { Cipher, Secrets } from '../base/secrets.js';
 import { bytesToText, textToBytes } from '../base/text.js';
-import type { NodeHealth } from './concerns.js';
+import type { NodeHealth } from './node-health.js';
 
 export interface DataKeysDeps {
   readonly nodeName: string;

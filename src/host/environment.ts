@@ -9,7 +9,7 @@ import type { Datagrams } from '../io/transport/datagrams.js';
 import type { UnreadBytes } from '../io/transport/unread-bytes.js';
 import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
-import type { ProcessFacts } from '../base/process-facts.js';
+import type { ProcessFacts } from '../base/process-info.js';
 import type { Cipher, Scrypt, Secrets } from '../base/secrets.js';
 import type { DiskHeadroom, DiskSpeed } from '../io/storage/disk-watch.js';
 import type { DirectoryPause } from '../io/storage/snapshot-files.js';

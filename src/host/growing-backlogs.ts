@@ -1,5 +1,5 @@
 import { findTenant } from '../base/tenant-names.js';
-import type { HealthFinding } from './concerns.js';
+import type { HealthFinding } from './node-health.js';
 import type { Lag } from './lag.js';
 
 type QueueLength = Omit<Lag, 'oldestMs'>;

@@ -2,7 +2,7 @@ import type { CancelTimer, Clock } from '../base/clock.js';
 import type { Unlisten } from '../base/listeners.js';
 import { onGrid } from '../base/time/grid.js';
 import { endsInTime } from '../base/time/waiting.js';
-import { healthOf, type HealthFinding } from './concerns.js';
+import { healthOf, type HealthFinding } from './node-health.js';
 import { backlogsToNotices, GrowingBacklogs, samplePeriodMs } from './growing-backlogs.js';
 import { type Lag, mergeLags } from './lag.js';
 import { perNode } from './host-of.js';

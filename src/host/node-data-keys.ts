@@ -1,5 +1,5 @@
 import { readField } from '../base/errors.js';
-import { healthOf } from './concerns.js';
+import { healthOf } from './node-health.js';
 import { DataKeys } from './data-keys.js';
 import type { HostNode } from './host-node.js';
 import { perNode } from './host-of.js';

@@ -2,7 +2,7 @@ import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
 import { after } from '../base/clock.js';
 import { LimitedLog } from '../base/limited-log.js';
 import type { StateStore } from '../io/storage/state-store.js';
-import { healthOf } from './concerns.js';
+import { healthOf } from './node-health.js';
 import { perNode } from './host-of.js';
 import { accessMetrics } from '../cluster/access/access-metrics.js';
 

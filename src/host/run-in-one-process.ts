@@ -6,7 +6,7 @@ import { errorText, readField, withoutCode } from '../base/errors.js';
 import { createSerializer } from '../base/time/serializer.js';
 import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
-import { lockDirectory } from '../io/nodejs/folder-lock.js';
+import { lockDirectory } from '../io/nodejs/directory-lock.js';
 
 /** Describes a resource that, for some documents, may run in only one process of a machine. */
 export interface OneProcessOptions {

@@ -11,7 +11,7 @@ import type { Connections } from '../io/transport/connections.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
-import { readStoredNodeName } from '../io/nodejs/folder-name.js';
+import { readStoredNodeName } from '../io/nodejs/stored-node-name.js';
 import { listenExit } from '../io/nodejs/listen-exit.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { holdProcess, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';

@@ -136,7 +136,7 @@ export type {
   MemberStatus,
   PartitionState,
 } from '../cluster/membership/api.js';
-export type { ProcessFacts } from '../base/process-facts.js';
+export type { ProcessFacts } from '../base/process-info.js';
 export type { InstanceEvent, InvokeOptions, RpcApi, ServiceDescription, ServiceInstance } from '../cluster/rpc/api.js';
 export type { Unlisten } from '../base/listeners.js';
 export type { CancelToken } from '../base/cancel.js';

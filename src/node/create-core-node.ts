@@ -1,4 +1,4 @@
-import { isRecord } from '../config/faults.js';
+import { isRecord } from '../config/field-errors.js';
 import { read } from '../config/read.js';
 import { ClusterError } from '../base/errors.js';
 import { coreTag } from '../host/node-version.js';

@@ -11,7 +11,7 @@ import { defineCommand, defineGroup, type CommandRuntime } from '../host/command
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import { withVersions } from '../host/node-version.js';
-import { callEachNode, follow } from '../host/operations/ask-nodes.js';
+import { callEachNode, follow } from '../host/operations/call-nodes.js';
 import {
   positiveInteger,
   flag,

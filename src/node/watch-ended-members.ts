@@ -7,7 +7,7 @@ import type { Unlisten } from '../base/listeners.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import { dataDirectoryCapability } from '../host/member-traits.js';
-import { readProcessInfo } from '../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../io/nodejs/process-info.js';
 import type { NodeMembership } from './node-membership.js';
 
 /**

@@ -1,11 +1,11 @@
 import { timeToText } from '../base/date-text.js';
 import type { Unlisten } from '../base/listeners.js';
-import { healthOf, type HealthFinding } from '../host/concerns.js';
+import { healthOf, type HealthFinding } from '../host/node-health.js';
 import { expiresSoon } from '../host/expires-soon.js';
 import type { FeatureHost } from '../host/feature.js';
 import { healthMetrics } from '../host/health-metrics.js';
 import type { HostParts } from '../host/host-parts.js';
-import { healthAgeMaxMs, reportHealth } from '../host/show-health.js';
+import { healthAgeMaxMs, reportHealth } from '../host/report-health.js';
 import { keepUpdated } from '../io/metrics/metric-updates.js';
 import { spaceForFiles, headroomOf } from '../io/storage/disk-watch.js';
 import { listCertificateFailures, listCertificates, type Validity } from '../io/tls/used-certificates.js';

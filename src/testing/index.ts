@@ -4,7 +4,7 @@
  */
 export { MemoryNetwork } from '../io/transport/memory-network.js';
 export type { NetworkConditions } from '../io/transport/network-conditions.js';
-export { type BridgeEndFixture, checkBridgeEnd } from './conformance/bridge-end.js';
+export { type BridgeEndFixture, checkBridgeEnd } from './conformance/bridge-connector.js';
 export { checkCodec, checkLaneCodec, type CodecRange } from './conformance/codec.js';
 export { checkConnections, type ConnectionsFixture } from './conformance/connections.js';
 export { checkDatagrams, type DatagramsFixture } from './conformance/datagrams.js';

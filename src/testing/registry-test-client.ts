@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import { silentLogger } from '../base/logger.js';
 import type { RegistryClientOptions } from '../state/registry/client/registry-client.js';
-import type { ProcessFacts } from '../base/process-facts.js';
+import type { ProcessFacts } from '../base/process-info.js';
 
 /** Returns placeholder process info for a simulated host. */
 export function simulatedProcessInfo(hostName: string): ProcessFacts {

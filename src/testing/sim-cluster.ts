@@ -18,7 +18,7 @@ import { lan } from '../cluster/membership/node-profiles.js';
 import { NodeLogger } from '../node/telemetry/node-logger.js';
 import { noMetrics } from '../io/metrics/no-metrics.js';
 import type { Secrets } from '../base/secrets.js';
-import { openDataDirectory } from '../io/storage/data-folder.js';
+import { openDataDirectory } from '../io/storage/data-directory.js';
 import { simulatedProcessInfo } from './registry-test-client.js';
 import { SimNetwork } from './sim-network.js';
 import { Simulator } from './simulator.js';

@@ -11,13 +11,13 @@ import { placementScenario } from './scenarios/placement/placement-scenario.js';
 import { jobScenario } from './scenarios/jobs/job-scenario.js';
 import { raftScenario } from './scenarios/registry/raft-scenario.js';
 import { registryScenario } from './scenarios/registry/registry-scenario.js';
-import { callScenario } from './scenarios/rpc/rpc-seed.js';
+import { callScenario } from './scenarios/rpc/rpc-scenario.js';
 import { reportsScenario } from './scenarios/sinks/reports-scenario.js';
 import { alarmsScenario } from './scenarios/sinks/alarms-scenario.js';
 import { rolloutScenario } from './scenarios/rollouts/rollout-scenario.js';
 import { rulesScenario } from './scenarios/rules/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
-import { replicationScenario } from './scenarios/streams/copies-scenario.js';
+import { replicationScenario } from './scenarios/streams/replication-scenario.js';
 import { streamScenario } from './scenarios/streams/stream-scenario.js';
 import { logScenario } from './scenarios/storage/log-scenario.js';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { readField } from '../../src/base/errors.js';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { createNode } from '../../src/node/create-node.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 

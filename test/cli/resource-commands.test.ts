@@ -12,7 +12,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { MemoryRegistry } from '../../src/testing/memory-registry.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';

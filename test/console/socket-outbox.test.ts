@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { toEventMessage } from '../../src/console/clients/short-event.js';
+import { toEventMessage } from '../../src/console/clients/short-event-cache.js';
 import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
 import { WriteTimeSlice } from '../../src/io/transport/write-time-slice.js';
 import { SpentClock } from '../spent-clock.js';

@@ -6,7 +6,7 @@ describe('the files generated from the operations', function generated() {
   this.timeout(180_000);
 
   for (const [path, create] of generatedFiles) {
-    it(`${path} is up to date${path.includes('answer-schemas') ? ' @slow' : ''}`, async () => {
+    it(`${path} is up to date${path.includes('response-schemas') ? ' @slow' : ''}`, async () => {
       assert.ok(readFileSync(path, 'utf8') === (await create()), 'run npm run operations');
     });
   }

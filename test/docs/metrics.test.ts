@@ -8,7 +8,7 @@ import { listSourceFiles } from '../../scripts/reference/source-files.js';
 const valueTypes = [
   ['link_events_total', 'LinkCount', ''],
   ['table_events_total', 'TableCounts', ''],
-  ['strangers_dropped_total', 'StrangerEnd', ''],
+  ['strangers_dropped_total', 'UnauthenticatedDropReason', ''],
   ['bus_faults_total', 'BusFaultKind', ''],
   ['stream_index_forgotten_total', 'IndexKind', ''],
   ['objects_events_total', 'ObjectCounts', ''],

@@ -5,7 +5,7 @@ import { checkEncrypted } from '../../src/cli/login/console-client.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { packageVersion } from '../../src/base/version.js';
 import { findColumns } from '../../src/features/devices/commands/device-columns.js';
-import { requestNames } from '../../src/features/devices/gateway/json-questions.js';
+import { requestNames } from '../../src/features/devices/gateway/json-requests.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';

@@ -5,7 +5,7 @@ import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
-import { tokensPath } from '../../src/state/resources/api/token-folder.js';
+import { tokensPath } from '../../src/state/resources/api/tokens-path.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { connect } from '../features/broker/cluster-fixture.js';
 import { LoneHistory } from '../features/history/embedded/lone-history.js';

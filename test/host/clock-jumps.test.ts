@@ -8,7 +8,7 @@ import { SimFleet } from '../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../src/features/rules/cluster/cluster-alarms.js';
 import { SimRules, yamlToRules } from '../../src/testing/scenarios/rules/sim-rules.js';
 import { call, defineService } from '../../src/index.js';
-import { tokensPath } from '../../src/state/resources/api/token-folder.js';
+import { tokensPath } from '../../src/state/resources/api/tokens-path.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { connect } from '../features/broker/cluster-fixture.js';
 import { LoneHistory } from '../features/history/embedded/lone-history.js';

@@ -3,7 +3,7 @@ import { cautiousMs } from '../../src/base/time/cautious-time.js';
 import { probationMs } from '../../src/base/time/clock-check.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { operationsContract } from '../../src/features/operations/operations-contract.js';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { createNode } from '../../src/index.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { Ranking } from '../../src/state/placement/machine/ranking.js';
 import { SimCluster, withReplication } from '../../src/testing/sim-cluster.js';
 

@@ -1,5 +1,5 @@
 /** A node whose wall clock the test sets. */
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { createNode, type NodeOptions } from '../../src/index.js';
 import { Ipc, type IpcMessage } from './ipc.js';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/base/assert.js';
 import { findAddress } from '../../src/base/address.js';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually } from './process-fixture.js';
 

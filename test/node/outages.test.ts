@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../src/base/logger.js';
 import { sleep } from '../../src/base/time/waiting.js';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { SimFile } from '../../src/testing/sim-file.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { CountedMetrics } from '../testing/counted-metrics.js';

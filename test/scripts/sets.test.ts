@@ -80,7 +80,9 @@ describe('the tests with third-party servers of a change', () => {
 
   it('are those of the changed connector or backend', () => {
     assert.deepEqual(selectedBy('src/features/history/databases/rows.ts'), ['test/servers/history-databases.test.ts']);
-    assert.deepEqual(selectedBy('src/features/bridges/ends/kafka/produce.ts'), ['test/servers/bridge-kafka.test.ts']);
+    assert.deepEqual(selectedBy('src/features/bridges/connectors/kafka/produce.ts'), [
+      'test/servers/bridge-kafka.test.ts',
+    ]);
     assert.deepEqual(selectedBy('src/features/history/start.ts', 'src/base/errors.ts', 'docs/style.md'), []);
   });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { freePort } from '../../bench/harness/ports.js';
-import { EndRig, guideFile, guideTable, startMs } from '../features/bridges/ends/end-rig.js';
+import { EndRig, guideFile, guideTable, startMs } from '../features/bridges/connectors/connector-rig.js';
 import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.js';
 import { skipBecause, skipWithout } from './needs.js';
 

@@ -7,7 +7,13 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import {
+  assertExactlyOnce,
+  EndRig,
+  guideFile,
+  readTls,
+  tlsFiles,
+} from '../features/bridges/connectors/connector-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';

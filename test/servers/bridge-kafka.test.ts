@@ -10,7 +10,13 @@ import { createKafkaTopic, kafkaClientOptions, startKafka, withKafkaAdmin } from
 import { freePort } from '../../bench/harness/ports.js';
 import type { StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import {
+  assertExactlyOnce,
+  EndRig,
+  guideFile,
+  readTls,
+  tlsFiles,
+} from '../features/bridges/connectors/connector-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually, typescriptFlags } from '../integration/process-fixture.js';
 import { UserFolder } from '../package/user-folder.js';

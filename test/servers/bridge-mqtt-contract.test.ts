@@ -6,7 +6,7 @@ import { connect, connectAsync, type IClientOptions } from 'mqtt';
 import { startMosquitto } from '../../bench/harness/mosquitto.js';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkContract, type Place } from '../features/bridges/contract/contract.js';
-import { EndRig } from '../features/bridges/ends/end-rig.js';
+import { EndRig } from '../features/bridges/connectors/connector-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 

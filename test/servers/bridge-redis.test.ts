@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createClient } from '@redis/client';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import zlib from 'node:zlib';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 import { buildStandIn, StandIn } from './rocketmq/stand-in.js';

@@ -6,7 +6,7 @@ import { exec } from 'node:child_process';
 import { promisify } from 'node:util';
 import { SimpleConsumer } from 'rocketmq-client-nodejs';
 import { silentLogger } from '../../src/base/logger.js';
-import { assertExactlyOnce, EndRig } from '../features/bridges/ends/end-rig.js';
+import { assertExactlyOnce, EndRig } from '../features/bridges/connectors/connector-rig.js';
 import { skipBecause } from './needs.js';
 
 describe('a bridge to a real RocketMQ', function rocketmqBridge() {

@@ -4,7 +4,14 @@ import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { EndRig, guideFile, guideTable, readTls, startMs, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import {
+  EndRig,
+  guideFile,
+  guideTable,
+  readTls,
+  startMs,
+  tlsFiles,
+} from '../features/bridges/connectors/connector-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 

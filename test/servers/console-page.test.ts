@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Page } from 'playwright-core';
-import { healthOf } from '../../src/host/concerns.js';
+import { healthOf } from '../../src/host/node-health.js';
 import { eventually } from '../integration/process-fixture.js';
 import { type ConsoleCluster, password, startConsoleCluster } from './console-cluster.js';
 import { type ConsoleTab, openConsoleTab } from './console/console-tab.js';

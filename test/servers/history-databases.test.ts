@@ -15,7 +15,7 @@ import type { HistoryStore, StoreQuery } from '../../src/features/history/histor
 import { loadHistory } from '../../src/features/history/load-history.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { createNode } from '../../src/index.js';
-import { EndRig } from '../features/bridges/ends/end-rig.js';
+import { EndRig } from '../features/bridges/connectors/connector-rig.js';
 import { collect, describeHistoryStore } from '../features/history/store-contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.js';

@@ -2,7 +2,7 @@
 import { filter, firstValueFrom } from 'rxjs';
 import type * as scalebus from 'scalebus';
 import { readField } from '../../src/base/errors.js';
-import { retryUntilAborted } from '../../src/state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.js';
 
 const [file = '', builtEntryUrl = ''] = process.argv.slice(2);
 const { createNode, readRegistryConfig } = (await import(builtEntryUrl)) as typeof scalebus;

@@ -17,7 +17,7 @@ import {
   type StoreType,
 } from '../../bench/harness/store-servers.js';
 import { must } from '../../src/base/assert.js';
-import { retryUntilAborted } from '../../src/state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../src/state/registry/client/retry-until-aborted.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { resolveRegistry } from '../../src/state/registry/options.js';
 import { storeTypes } from '../../src/state/registry/store-options.js';

@@ -1,4 +1,4 @@
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import type { KnownOperation } from './known-operations.js';
 
 interface Types {

@@ -1,5 +1,5 @@
 import { useMemo, useRef } from 'preact/hooks';
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
 import type { NodeSummary } from '../../src/node/summary/api.js';
 import { address } from './addresses.js';

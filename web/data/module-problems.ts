@@ -1,4 +1,4 @@
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import { address } from './addresses.js';
 import { useApi } from './api.js';
 import { listProblems, type Problem } from './list-problems.js';

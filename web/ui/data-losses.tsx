@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ResourceChange } from '../../src/state/resources/api.js';
-import { describeLosses } from '../../src/state/resources/api/loss-texts.js';
+import { describeLosses } from '../../src/state/resources/api/describe-losses.js';
 import { messageOf } from '../data/api.js';
 import { Notice } from './basics.js';
 

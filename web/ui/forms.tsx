@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { messageOf, refresh } from '../data/api.js';
-import { linkWith, parameter } from '../data/place.js';
+import { linkWith, parameter } from '../data/routing.js';
 import { Notice, Text } from './basics.js';
 import { toVisible } from '../data/format.js';
 

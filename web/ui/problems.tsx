@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Problem } from '../data/list-problems.js';
-import { linkTo, viewName } from '../data/place.js';
+import { linkTo, viewName } from '../data/routing.js';
 import { Text } from './basics.js';
 
 const problemsMax = 8;

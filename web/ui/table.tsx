@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef } from 'preact/hooks';
 import { numberToText, toVisible } from '../data/format.js';
-import { linkWith, parameter } from '../data/place.js';
+import { linkWith, parameter } from '../data/routing.js';
 import { Text } from './basics.js';
 
 /**

@@ -3,7 +3,7 @@ import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { timeToText } from '../data/format.js';
-import { parameter } from '../data/place.js';
+import { parameter } from '../data/routing.js';
 import { Badge, Card, Code, Missing, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';

@@ -3,7 +3,7 @@ import type { Receivers } from '../../src/node/summary/explain-receivers.js';
 import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, parameter } from '../data/routing.js';
 import { Badge, Card, Code, NextStep, Notice, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';

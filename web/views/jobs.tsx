@@ -5,7 +5,7 @@ import { address } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { readValue, timeToText } from '../data/format.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, parameter } from '../data/routing.js';
 import { Badge, Card, Code, Link, NextStep, Show, Text, Value } from '../ui/basics.js';
 import { Action, Filter, type FormValues } from '../ui/forms.js';
 import { Pages, Table } from '../ui/table.js';

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
 import { address } from '../data/addresses.js';
 import { post, refresh, useApi } from '../data/api.js';
-import { linkTo } from '../data/place.js';
+import { linkTo } from '../data/routing.js';
 import { Badge, Card, Show } from '../ui/basics.js';
 import { Action } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 
 /** Shows the health checks of one node, with a button to drain it. */
 export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
 import { countNodes, lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, parameter } from '../data/routing.js';
 import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basics.js';
 import { Chart } from '../ui/chart.js';
 import { Problems } from '../ui/problems.js';

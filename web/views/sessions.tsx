@@ -4,7 +4,7 @@ import { address } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { compareNames, timeToText } from '../data/format.js';
-import { parameter } from '../data/place.js';
+import { parameter } from '../data/routing.js';
 import { Badge, Card, Code, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Pages, Table } from '../ui/table.js';

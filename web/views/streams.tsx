@@ -5,7 +5,7 @@ import { address } from '../data/addresses.js';
 import { type Loaded, post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
-import { linkTo, linkWith, parameter } from '../data/place.js';
+import { linkTo, linkWith, parameter } from '../data/routing.js';
 import { Badge, Bar, Card, Code, Link, Losses, NextStep, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import { post } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { numberToText, readValue, timeToText } from '../data/format.js';
 import { eventsToLines, useLiveEvents } from '../data/live-events.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, parameter } from '../data/routing.js';
 import { saveFile } from '../data/save-file.js';
 import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';

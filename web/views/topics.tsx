@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { Cluster, ViewProps } from '../data/cluster.js';
 import { rateToText } from '../data/format.js';
-import { linkTo, parameter } from '../data/place.js';
+import { linkTo, parameter } from '../data/routing.js';
 import { Bar, Card, Code, Losses, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';

@@ -11,7 +11,7 @@ import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
 import { readCertificates } from '../../io/tls/certificates.js';
 import { TcpConnections } from '../../io/transport/tcp-connections.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { RetainedClient } from './broker-visit.js';
+import { RetainedClient } from './retained-client.js';
 
 /** The arguments and flags of `scalebus retained copy`. */
 export interface CopyInput {

@@ -1,4 +1,4 @@
-import { findYamlWarnings } from '../../config/doubtful-texts.js';
+import { findYamlWarnings } from '../../config/yaml-warnings.js';
 import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { NodeReport, ResourceInfo } from '../../state/resources/api.js';
 import { apply } from '../../state/resources/api/resource-changes.js';

@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 import { must } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';

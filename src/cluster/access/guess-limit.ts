@@ -1,7 +1,7 @@
 import { base64ToBytes } from '../../base/base64.js';
 import type { Clock } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { hashBytes, hashText } from '../../base/hash.js';
 import { remoteToHost, remoteToSource } from '../../base/ip-range.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';

@@ -6,7 +6,7 @@ import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
 import { findHeapShares, type HeapReading, type HeapShares, isLargeOwner } from './heap-guard.js';
 import { HeldItems, type RetainedItems } from './held-items.js';
 import { LateHandlers } from './late-handlers.js';
-import { LeftoverDevices } from './left-devices.js';
+import { LeftoverDevices } from './leftover-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests } from './open-requests.js';
 import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';

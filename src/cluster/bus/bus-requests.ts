@@ -16,9 +16,9 @@ import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
 import type { Explanation } from './explain.js';
 import { noHeaders, SharedEvent } from './event.js';
 import { assertAllowed, type BusHooks } from './hooks.js';
-import { LocalResponseSink } from './local-answers.js';
+import { LocalResponseSink } from './local-response-sink.js';
 import { OpenRequest, type RequestTarget } from './open-request.js';
-import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './answers.js';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from './responses.js';
 import type { Outlet, RemoteResponder, RouteMember } from './outlet.js';
 import {
   checkRequestManyOptions,

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.js';
 import { limitStacks } from '../../base/handler-bugs.js';
 import type { Random } from '../../base/random.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
-import { logBusErrors } from './bus-faults.js';
+import { logBusErrors } from './bus-errors.js';
 import { eventBusFields } from './options.js';
 import { chooseLogger, loggerField } from '../../io/nodejs/choose-logger.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';

@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import { takePackedPart } from '../../io/codec/packed-parts.js';
 import type { BusEvent } from './api.js';
 import { SharedEvent } from './event.js';
-import type { ResponseSink, ResponseSource } from './answers.js';
+import type { ResponseSink, ResponseSource } from './responses.js';
 
 /** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {

@@ -1,6 +1,6 @@
 import type { TopicPattern } from '../../base/topic.js';
 import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
-import type { ResponseSink, ResponseSource, BusRequest } from './answers.js';
+import type { ResponseSink, ResponseSource, BusRequest } from './responses.js';
 import type { ExplainedNode } from './explain.js';
 import type { BusLinkInfo } from './link-info.js';
 import type { Responder } from './responder.js';

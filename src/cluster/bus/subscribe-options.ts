@@ -19,7 +19,7 @@ import {
   type SubscribeOptions,
 } from './api.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
-import { hasTopic } from './answers.js';
+import { hasTopic } from './responses.js';
 import { awaitedHandler, reportsFailures, type SinkOptions } from './bypass.js';
 
 /** Internal option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` sets it. */

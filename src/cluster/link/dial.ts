@@ -1,7 +1,7 @@
 import { type Address, findAddress } from '../../base/address.js';
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Connection, Connections, DialFailure } from '../../io/transport/connections.js';
-import { findTlsError } from '../../io/transport/tls-faults.js';
+import { findTlsError } from '../../io/transport/tls-errors.js';
 import type { LinkPeer } from './api.js';
 import { ClusterError } from '../../base/errors.js';
 import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';

@@ -17,7 +17,7 @@ import {
   withProof,
 } from './hello-message.js';
 import type { GuessLimit, LoginAttempt } from '../access/guess-limit.js';
-import type { LinkErrorLog } from './link-faults.js';
+import type { LinkErrorLog } from './link-error-log.js';
 import { remoteToHost } from '../../base/ip-range.js';
 import { must } from '../../base/assert.js';
 

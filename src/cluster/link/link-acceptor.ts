@@ -7,7 +7,7 @@ import { ForeignSetup } from './foreign-setup.js';
 import { HelloAcceptor, type AuthenticatedHello } from './hello-acceptor.js';
 import { type HelloDeps, isCertifiedAs } from './hello-dialer.js';
 import { guestNamePrefix } from './hello-message.js';
-import type { LinkErrorLog } from './link-faults.js';
+import type { LinkErrorLog } from './link-error-log.js';
 import { type LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
@@ -16,7 +16,7 @@ import {
   type UnauthenticatedDropReason,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../io/transport/stranger-limit.js';
+} from '../../io/transport/unauthenticated-limit.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
 export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {

@@ -23,7 +23,7 @@ import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ClientScheduler } from './client-scheduler.js';
 import { createOwnEngine, type EngineFactory } from './link-engine.js';
-import { LinkErrorLog } from './link-faults.js';
+import { LinkErrorLog } from './link-error-log.js';
 import { LinkMetrics } from './link-metrics.js';
 import type { LinkOptions } from './link-options.js';
 import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js';

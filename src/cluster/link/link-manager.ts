@@ -30,7 +30,7 @@ import { type EpochMemory, type HelloDeps, type HelloRefusal, type Introduction 
 import { StreamDrain } from './stream-drain.js';
 import { type HubEvents, LinkHub } from './link-hub.js';
 import type { EngineFactory } from './link-engine.js';
-import { type LinkErrorKind, LinkErrorLog } from './link-faults.js';
+import { type LinkErrorKind, LinkErrorLog } from './link-error-log.js';
 import type { LinkOptions } from './link-options.js';
 import { LinkWatch } from './link-watch.js';
 import { type DialTarget, PeerDialer } from './peer-dialer.js';

@@ -12,7 +12,7 @@ import type { EngineFactory, LinkEngine } from './link-engine.js';
 import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../base/bytes.js';
-import type { UnauthenticatedConnection } from '../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 

@@ -14,7 +14,7 @@ import type { ClusterWatch, DigestSource, Gossip, LinkEvidence, Member, MemberEv
 import { ForeignDatagramLog } from './foreign-datagram-log.js';
 import { Join } from './join.js';
 import { MemberNotifier } from './member-notifier.js';
-import { joinFailed } from './membership-faults.js';
+import { joinFailed } from './membership-errors.js';
 import { MembershipLoop, type MembershipLoopUser } from './membership-loop.js';
 import {
   type ResolvedSwimMembershipOptions,

@@ -3,7 +3,7 @@ import type { ClusterError } from '../../base/errors.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
 import type { SwimError, SwimPhase } from './machine/swim-effects.js';
-import { toClusterError } from './membership-faults.js';
+import { toClusterError } from './membership-errors.js';
 
 /**
  * Reports the phase changes of the state machine to listeners. It does so one turn later, because a listener may call

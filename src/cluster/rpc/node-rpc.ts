@@ -9,7 +9,7 @@ import { checkFunction } from '../../base/option-checks.js';
 import type { Random } from '../../base/random.js';
 import { TimerWheel } from '../../base/time/timer-wheel.js';
 import type { Codec } from '../../io/codec/api.js';
-import type { Startable } from '../../base/life-cycle.js';
+import type { Startable } from '../../base/lifecycle.js';
 import { waitFor } from '../../base/time/waiting.js';
 import { isSystemService } from '../access/system-names.js';
 import type { Links } from '../link/api.js';

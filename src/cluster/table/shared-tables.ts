@@ -9,7 +9,7 @@ import type { PayloadView } from '../../base/payload-view.js';
 import type { TableEffects } from './machine/table-effects.js';
 import { TableMachine } from './machine/table-machine.js';
 import { tableLimits, type TableLimits } from './machine/table-limits.js';
-import type { Startable } from '../../base/life-cycle.js';
+import type { Startable } from '../../base/lifecycle.js';
 import { type IncomingStream, type Link, type Links, type Stream, streamErrorCodes } from '../link/api.js';
 import type { MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';

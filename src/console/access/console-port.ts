@@ -6,7 +6,7 @@ import {
   type MovableUnauthenticatedConnection,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../io/transport/stranger-limit.js';
+} from '../../io/transport/unauthenticated-limit.js';
 
 /** Time that a client has to send a complete request. */
 export const requestMs = 30_000;

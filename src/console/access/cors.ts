@@ -1,4 +1,4 @@
-import { textResponse } from '../error-answer.js';
+import { textResponse } from '../error-response.js';
 import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 
 /** How long a browser may cache a preflight response. Every request is still checked. */

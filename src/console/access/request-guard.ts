@@ -6,7 +6,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import { every } from '../../base/time/every.js';
 import { within } from '../../base/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
-import { refusal } from '../error-answer.js';
+import { refusal } from '../error-response.js';
 import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import { type ApiTokens, isApiToken } from '../../node/logins/api-tokens.js';

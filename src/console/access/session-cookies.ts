@@ -7,7 +7,7 @@ import type { Secrets } from '../../base/secrets.js';
 import { copyText } from '../../base/text.js';
 import { RateLimit } from '../../base/time/rate-limit.js';
 import { within } from '../../base/time/waiting.js';
-import { callWire, callEachNode, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, callEachNode, nodesOf } from '../../host/operations/call-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
@@ -15,7 +15,7 @@ import { sessionsContract } from '../../node/logins/node-logins.js';
 import type { Caller, ConsoleUser } from '../../node/logins/caller.js';
 import type { Logins, SessionUser } from '../../node/logins/logins.js';
 import type { OidcLogin } from './oidc-login.js';
-import { PendingRevocations } from '../../node/logins/pending-ends.js';
+import { PendingRevocations } from '../../node/logins/pending-revocations.js';
 import { sessionMs, type SessionTable } from '../../node/logins/session-table.js';
 
 const { findSession, endSession } = wiresOf(sessionsContract);

@@ -1,6 +1,6 @@
 import { packageVersion } from '../../base/version.js';
 import type { Caller } from '../../node/logins/caller.js';
-import type { NodeResponses } from '../../host/operations/ask-nodes.js';
+import type { NodeResponses } from '../../host/operations/call-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
 /**

@@ -9,9 +9,9 @@ import { findShortJson, type JsonAffixes, toJsonBytesInSlices } from '../../io/c
 import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { findDecodedSize, setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
-import { joinInSlices } from '../../io/codec/text-bytes.js';
-import { ValueJsonCache } from '../written-value.js';
-import { ShortEventCache } from './short-event.js';
+import { joinInSlices } from '../../io/codec/utf8-builder.js';
+import { ValueJsonCache } from '../value-json-cache.js';
+import { ShortEventCache } from './short-event-cache.js';
 
 /** Number of long values that are serialized regardless of their size. Each can take an eighth of the heap. */
 const valuesMax = 2;

@@ -2,7 +2,7 @@ import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { callWire, follow } from '../../host/operations/ask-nodes.js';
+import { callWire, follow } from '../../host/operations/call-nodes.js';
 import { needsKey, type Operation } from '../../host/operations/operation.js';
 import type { Caller } from '../../node/logins/caller.js';
 import type { ConsoleNode } from '../console-node.js';

@@ -1,5 +1,5 @@
 import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
-import { callEachNode, type NodeResponses } from '../../host/operations/ask-nodes.js';
+import { callEachNode, type NodeResponses } from '../../host/operations/call-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import type { ConsoleNode } from '../console-node.js';
 import type { NodeSchemas } from '../../node/guests/node-schemas.js';

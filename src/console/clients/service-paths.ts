@@ -1,6 +1,6 @@
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import type { Caller } from '../../node/logins/caller.js';
-import type { NodeResponses } from '../../host/operations/ask-nodes.js';
+import type { NodeResponses } from '../../host/operations/call-nodes.js';
 import type { ConsoleNode } from '../console-node.js';
 import { addSchema, type ErrorSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 import { takesKeyHeader } from './service-calls.js';

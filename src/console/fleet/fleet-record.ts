@@ -3,9 +3,9 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { CancelTimer } from '../../base/clock.js';
 import { onGrid } from '../../base/time/grid.js';
 import type { HostNode } from '../../host/host-node.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
-import { fetchFigures } from './ask-figures.js';
+import { fetchFigures } from './fetch-figures.js';
 import { FleetDay, isWithinLastDay, minuteMs } from './fleet-day.js';
 import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.js';
 

@@ -1,6 +1,6 @@
 /** The consumer metric of nodes up to release 0.2.0, which do not have the method `figures`. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
-import { callWire } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/call-nodes.js';
 import { nodeWires } from '../../node/operations.js';
 import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures.js';
 

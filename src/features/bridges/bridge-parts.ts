@@ -6,7 +6,7 @@ import type { Random } from '../../base/random.js';
 import type { BridgeServer } from './api/bridge.js';
 import type { BridgeIntakeCounters, BridgeReceiveCounters } from './api.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import type { NodeHealth } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/node-health.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';

@@ -11,7 +11,7 @@ import { byMethod, findMissingCapability } from '../../host/capabilities.js';
 import type { BridgeInfo, BridgePage, BridgeSendOptions } from './api.js';
 import { checkAppendOptions } from '../../state/streams/api/engine.js';
 import type { HostNode } from '../../host/host-node.js';
-import { nodesOf } from '../../host/operations/ask-nodes.js';
+import { nodesOf } from '../../host/operations/call-nodes.js';
 
 type Command = 'pause' | 'resume' | 'replay';
 

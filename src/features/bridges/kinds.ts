@@ -100,7 +100,7 @@ function checkReplication(host: FeatureHost, document: ResourceDocument, { queue
 
 async function readWithoutNode(source: BridgeSource, functions: RuleFunctions): Promise<BridgeFile> {
   const { readBridge } = await import('./file/read-bridge.js');
-  const { builtInConnectors } = await import('./bridge-ends.js');
+  const { builtInConnectors } = await import('./built-in-connectors.js');
   const { createFileTools } = await import('./file-tools.js');
   return readBridge(
     source,

@@ -1,4 +1,4 @@
-/** The fields that every bridge has. Those of each connector are in `ends/options.ts`. */
+/** The fields that every bridge has. Those of each connector are in `connectors/options.ts`. */
 import type { Field, Group, Shape } from '../../config/field.js';
 import {
   boolean,
@@ -22,7 +22,7 @@ import {
   connectorFields,
   connectorSubscriptionFields,
   connectorFieldGroups,
-} from './ends/options.js';
+} from './connectors/options.js';
 import {
   anyString,
   bridgeSecret,

@@ -11,7 +11,7 @@ import type { WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import { type BridgeParts, type FoundRetained, type QueueLeader, queueName, type QueueState } from './bridge-parts.js';
 import { DeadLetters } from './dead-letters.js';
-import type { ConnectorStateOwner } from './end-state.js';
+import type { ConnectorStateOwner } from './connector-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
 import type { FoundLag } from '../../host/lags.js';

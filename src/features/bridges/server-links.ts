@@ -17,7 +17,7 @@ import type {
   WantedRetained,
 } from './api/bridge.js';
 import type { BridgeParts } from './bridge-parts.js';
-import { StaleSessions } from './left-sessions.js';
+import { StaleSessions } from './stale-sessions.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
 

@@ -16,17 +16,17 @@ import type { Unlisten } from '../../base/listeners.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
-import { dropLostWill } from './client-offer.js';
+import { dropLostWill } from './capabilities.js';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages, type PartOwner } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { DeviceView } from './devices/device-view.js';
-import type { BufferingConnection } from './access/asking-connection.js';
+import type { BufferingConnection } from './access/buffering-connection.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
-import { type PackedUserProperties, unpackWill } from './kept-connect.js';
+import { type PackedUserProperties, unpackWill } from './compact-connect.js';
 import type { TopicMount } from './topic-mount.js';
 
 export interface BrokerClientDeps {

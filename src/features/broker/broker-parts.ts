@@ -11,7 +11,7 @@ import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
 import { SysClientEvents } from './sys/sys-client-events.js';
-import { NoSubscriberCheck } from './unheard-topics.js';
+import { NoSubscriberCheck } from './no-subscriber-check.js';
 
 /** The parts of a broker that route messages and manage sessions. */
 export interface BrokerParts {

@@ -18,7 +18,7 @@ import {
 } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
-import type { AuthorizerPermissions } from './access/asked-rights.js';
+import type { AuthorizerPermissions } from './access/authorizer-permissions.js';
 import { unslicedFiltersMax } from './bus-routes.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';

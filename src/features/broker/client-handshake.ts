@@ -6,14 +6,14 @@ import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Admitted, Verdict } from './access/admitted.js';
-import type { AuthorizerPermissions } from './access/asked-rights.js';
-import { BufferingConnection } from './access/asking-connection.js';
+import type { AuthorizerPermissions } from './access/authorizer-permissions.js';
+import { BufferingConnection } from './access/buffering-connection.js';
 import { MessageThrottle } from './access/message-throttle.js';
 import type { PendingLogin } from './admission/login-queue.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
-import { findWillError, judgeWill } from './client-offer.js';
+import { findWillError, judgeWill } from './capabilities.js';
 import { connackProperties, findConnectError, findTerms } from './client-terms.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import { refuseClient } from './gateway/mqtt-reasons.js';
@@ -23,7 +23,7 @@ import {
   packWillProperties,
   unpackWill,
   withoutUserProperties,
-} from './kept-connect.js';
+} from './compact-connect.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Subjects } from '../../cluster/access/grants.js';

@@ -1,8 +1,8 @@
 import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
 import { findTopicError } from '../../io/mqtt/machine/topic-filter.js';
-import { capabilitiesToProperties } from './client-offer.js';
+import { capabilitiesToProperties } from './capabilities.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-packet.js';

@@ -15,13 +15,13 @@ import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
-import { findCapabilityError } from './client-offer.js';
+import { findCapabilityError } from './capabilities.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import type { Outcome } from './cluster/outcome.js';
 import type { SessionEntry } from './session-entry.js';
 import type { DeviceView } from './devices/device-view.js';
 import type { MessageOutcome } from '../devices/api/device.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
 import type { Holding } from '../../cluster/access/usage.js';
 
 /** The state that a `BrokerClient` shares with its `IncomingMessages` and `SubscriptionRequests`. */

@@ -13,7 +13,7 @@ import { createMqttGateway, readMqttGateway, toMqttAddress } from './mqtt-gatewa
 import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../devices/api/document-protocol.js';
 import { importCode } from '../../state/resources/api/resource-code.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 import type { Group, Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
 import { readAnySpelling } from '../../config/similar-names.js';

@@ -11,7 +11,7 @@ import { loadDevices } from '../devices/api/directory.js';
 import { checkRunning } from '../../host/running-node.js';
 import { UndoStack } from '../../base/collections/undo-stack.js';
 import { placementOf } from '../../state/placement/feature.js';
-import { onClientsRefused } from '../../state/sinks/api/missing-option.js';
+import { onClientsRefused } from '../../state/sinks/api/missing-replication.js';
 import { toBuiltInNode } from '../../host/host-of.js';
 
 /** The MQTT broker of one node. */

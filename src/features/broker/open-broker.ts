@@ -11,8 +11,8 @@ import { createBrokerDevices } from './devices/broker-devices.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import { showBrokerListener } from './devices/shown-listeners.js';
 import type { NetworkComponent } from '../devices/api/device.js';
-import { healthOf } from '../../host/concerns.js';
-import { replicationFactorOf } from '../../host/copies.js';
+import { healthOf } from '../../host/node-health.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import type { HostNode } from '../../host/host-node.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
@@ -30,7 +30,7 @@ import { usageOf } from '../../host/node-usage.js';
 import { UserQuotas } from './user-quotas.js';
 import { brokerMetrics } from './broker-metrics.js';
 import { runningBrokersOf } from './running-brokers.js';
-import { checkMayAcknowledge, onClientsRefused } from '../../state/sinks/api/missing-option.js';
+import { checkMayAcknowledge, onClientsRefused } from '../../state/sinks/api/missing-replication.js';
 
 /** The input of `openBroker`. */
 export interface BrokerPlan {

@@ -3,7 +3,7 @@ import { call, stream } from '../../cluster/rpc/contract.js';
 import { textToTime, timeFromNow } from '../../base/date-text.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
-import { follow } from '../../host/operations/ask-nodes.js';
+import { follow } from '../../host/operations/call-nodes.js';
 import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having } from '../../config/kinds.js';
 import { byMethod, findMissingCapability } from '../../host/capabilities.js';

@@ -1,5 +1,5 @@
 import { groupStrategies } from '../../cluster/bus/api.js';
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 import type { Given, Resolved } from '../../config/field.js';
 import {
   boolean,

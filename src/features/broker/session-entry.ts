@@ -19,7 +19,7 @@ import type { Outcome } from './cluster/outcome.js';
 import { responseToCode } from './cluster/slot-outbox.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../cluster/access/usage.js';
-import type { LastTopic, NoSubscriberCheck } from './unheard-topics.js';
+import type { LastTopic, NoSubscriberCheck } from './no-subscriber-check.js';
 
 /** The client of a session. */
 export interface SessionClient {

@@ -1,6 +1,6 @@
 import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { findReasonString } from '../../io/mqtt/machine/reason-texts.js';
+import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
 import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';

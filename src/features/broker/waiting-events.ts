@@ -3,7 +3,7 @@ import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
-import { OrderedTaskQueue } from '../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
 import { shareOfHeap } from '../../base/heap-table.js';
 import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';

@@ -3,9 +3,9 @@ import type { CancelToken } from '../../base/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';
 import type { Duration } from '../../config/units.js';
-import type { WantOptions, WantedState } from './api/wanted-state.js';
+import type { WantOptions, WantedState } from './api/desired-state.js';
 
-export type { WantOptions, WantedState } from './api/wanted-state.js';
+export type { WantOptions, WantedState } from './api/desired-state.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
 export interface Devices extends SecretRotations {

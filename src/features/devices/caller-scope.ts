@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import { findTenant } from '../../base/tenant-names.js';
-import { callWire, follow, requireService } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, requireService } from '../../host/operations/call-nodes.js';
 import { type Live, liveItems } from '../../host/operations/live.js';
 import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';

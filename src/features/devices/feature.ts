@@ -1,5 +1,5 @@
 import { closeOnUnsubscribe } from '../../base/closable-items.js';
-import { createLazyMethods } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/lazy-methods.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
 import { placement } from '../../state/placement/feature.js';
@@ -26,8 +26,8 @@ export const devices = defineFeature({
   extensions: [
     extend(tenantParts, () => import('./tenant-part.js')),
     extend(tenantQuotas, () => import('./tenant-quota.js')),
-    extend(desiredStateExtension, () => import('./wanted/node-wanted.js')),
-    extend(deviceServices, () => import('./wanted/wanted-answers.js')),
+    extend(desiredStateExtension, () => import('./desired/node-desired-state.js')),
+    extend(deviceServices, () => import('./desired/desired-requests.js')),
   ],
   api: (host) => createApi(host),
   onRunning: (host) => {

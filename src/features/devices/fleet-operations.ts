@@ -5,7 +5,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
 import { toClusterName } from '../../base/tenant-names.js';
 import { nextTurn } from '../../base/time/waiting.js';
-import { callEachNode, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callEachNode, nodesOf } from '../../host/operations/call-nodes.js';
 import { names, optional, nonNegativeInteger } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page } from '../../host/operations/paging.js';

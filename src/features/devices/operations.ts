@@ -54,7 +54,7 @@ import {
   stateFlag,
   desiredStateFlag,
 } from './operation-inputs.js';
-import { desiredOperations } from './wanted/wanted-operations.js';
+import { desiredOperations } from './desired/desired-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
 import { escapeControls } from '../../base/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';

@@ -12,7 +12,7 @@ export const edge = defineFeature({
   uses: [registry, streams, devices],
   extensions: [
     extend(streamsExtension, () => import('./start.js')),
-    extend(serviceOverrides, () => import('./questions/hub-answers.js')),
+    extend(serviceOverrides, () => import('./device-requests/hub-responses.js')),
   ],
   // Start eagerly, because an edge must reach its hub, and the edges of a hub may call immediately.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {

@@ -10,7 +10,7 @@ import {
 } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
 import { migrateLegacyPosition } from './legacy-position.js';
-import { aheadError, findPosition, generationAt, readTransfers } from './life-transfers.js';
+import { aheadError, findPosition, generationAt, readTransfers } from './generation-transfers.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** A source stream from which another stream collects records. */

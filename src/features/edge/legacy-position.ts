@@ -2,7 +2,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { LocalStreams } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
-import { generationAt, skipTo } from './life-transfers.js';
+import { generationAt, skipTo } from './generation-transfers.js';
 
 interface Parts {
   readonly source: { readonly text: string };

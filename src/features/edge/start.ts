@@ -1,5 +1,5 @@
 import type { Access } from '../../cluster/access/api.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamInfo } from '../../state/streams/api.js';

@@ -1,5 +1,5 @@
 import { must } from '../../base/assert.js';
-import { createLazyMethods } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/lazy-methods.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { tenantParts, tenantQuotas } from '../../host/tenant-part.js';
 import { registry } from '../../state/registry/feature.js';

@@ -19,7 +19,7 @@ import { isRetryable } from './files-caller.js';
 import { inputs } from './inputs.js';
 import { Lanes } from './lanes.js';
 import type { Sweeper } from './sweeper.js';
-import { createSignedToken } from './tickets.js';
+import { createSignedToken } from './signed-urls.js';
 import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type UploadEnd } from './wires.js';
 
 export interface FileStoreParts {

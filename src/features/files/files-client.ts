@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { Files } from './api.js';
 import { type FilesCaller, callWithDeadline } from './files-caller.js';

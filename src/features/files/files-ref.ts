@@ -3,7 +3,7 @@ import type { Files } from './api.js';
 import type { DiskClaims } from './disk-claims.js';
 import type { download } from './download.js';
 import type { FileStore } from './file-store.js';
-import type { HubCache } from './hub-copies.js';
+import type { HubCache } from './hub-cache.js';
 import type { SignedContents } from './signed-contents.js';
 import type { upload } from './upload.js';
 import type { Catalog } from './catalog.js';

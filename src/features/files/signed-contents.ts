@@ -9,7 +9,7 @@ import { majorityMs } from '../../base/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import { Lanes } from './lanes.js';
-import { verifySignedToken, noContentError, parseSignedToken, type SignedToken } from './tickets.js';
+import { verifySignedToken, noContentError, parseSignedToken, type SignedToken } from './signed-urls.js';
 import { hubCacheContract, partBytes, type Seal } from './wires.js';
 
 /** A file content that was opened with a signed token. It can be read to its end even after the token has expired. */

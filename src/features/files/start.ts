@@ -14,7 +14,7 @@ import { FileStore } from './file-store.js';
 import { fileUrlContract } from './file-url.js';
 import type { RunningFiles } from './files-ref.js';
 import { openFilePort } from './http/file-port.js';
-import { HubCache } from './hub-copies.js';
+import { HubCache } from './hub-cache.js';
 import type { Quotas } from './machine/catalog-rules.js';
 import type { FilesHostOptions } from './options.js';
 import { SignedContents } from './signed-contents.js';

@@ -1,6 +1,6 @@
 import { findTenant } from '../../base/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { nodesOf } from '../../host/operations/ask-nodes.js';
+import { nodesOf } from '../../host/operations/call-nodes.js';
 import type { RecordedHistory } from '../devices/api/recorded-history.js';
 import { refToName } from '../devices/api/device-names.js';
 import { historyRef } from './load-history.js';

@@ -8,7 +8,7 @@ import { devices } from '../devices/feature.js';
 import { createHistoryClient } from './history-client.js';
 import { historyRef } from './load-history.js';
 import type { HistoryHostOptions } from './start.js';
-import { watchOrphanedInbox } from './watch-left-inbox.js';
+import { watchOrphanedInbox } from './watch-orphaned-inbox.js';
 
 /** Records the readings and timeline of devices. It starts with the `history` option, or with a `history` resource. */
 export const history = defineFeature({

@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { checkObject, withoutUndefined } from '../../base/option-checks.js';
 import type { RpcInvokeOptions } from '../../cluster/rpc/rpc-manager.js';
 import type { HostNode } from '../../host/host-node.js';
-import { callWire, follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkUsable } from '../../host/running-node.js';
 import type { History } from './api.js';

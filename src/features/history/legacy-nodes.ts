@@ -1,7 +1,7 @@
 /** Compatibility with nodes up to release 23bcc59, which have no history. */
 import type { Unlisten } from '../../base/listeners.js';
 import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { historyTag } from './api/legacy-tag.js';
 

@@ -17,7 +17,7 @@ import {
 import type { Requester, PermissionHolder } from '../../host/operations/operation-request.js';
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { isLong, isTooHeavy } from './intake/reading-limits.js';
-import { aggregateNames, entryKinds, fills } from './query/questions.js';
+import { aggregateNames, entryKinds, fills } from './query/query-fields.js';
 import type { ScopedInput } from './wires.js';
 
 const strings = list(anyText, { max: 1000 });

@@ -1,7 +1,7 @@
 import { boolean, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type NodeCommandRuntime } from '../../host/commands/command.js';
 import { ClusterError } from '../../base/errors.js';
-import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { follow, nodesOf } from '../../host/operations/call-nodes.js';
 import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.js';
 import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
 import type { OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
@@ -27,7 +27,7 @@ import {
   withAllowedKinds,
   withLongIntegers,
 } from './operation-inputs.js';
-import { type HistoryRow, listRowsInSlices } from './query/answer-rows.js';
+import { type HistoryRow, listRowsInSlices } from './query/result-rows.js';
 import {
   listOfTenant,
   removeOfTenant,

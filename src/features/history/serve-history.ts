@@ -1,9 +1,9 @@
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { hasDirectory } from '../devices/api/device-facts.js';
+import { hasDirectory } from '../devices/api/device-attributes.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { HistoryStores } from './history-store.js';
-import { HistoryQueries } from './query/history-answers.js';
+import { HistoryQueries } from './query/history-queries.js';
 import { findOlderNodes, describeOlderNodes, watchOlderNodes } from './legacy-nodes.js';
 import { historyContract } from './wires.js';
 

@@ -1,13 +1,13 @@
-import { replicationFactorOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
 import { stopCollectingEdges } from './databases/collect-edges.js';
-import { replacedBridgesOf } from './databases/left-bridges.js';
+import { replacedBridgesOf } from './databases/replaced-bridges.js';
 import { toEmbeddedSettings } from './embedded/embedded-settings.js';
 import { runPartitions } from './embedded/run-partitions.js';
 import { findNodeDefinition } from './history-definition.js';
-import { retryStart } from './keep-trying.js';
+import { retryStart } from './retry-start.js';
 import type { RunningHistories } from './load-history.js';
 import { NodeHistories } from './node-histories.js';
 import type { NodeHistoryOption } from './options.js';

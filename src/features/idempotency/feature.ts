@@ -1,6 +1,6 @@
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
-import type { StoredResponses } from './kept-answers.js';
+import type { StoredResponses } from './stored-responses.js';
 
 /**
  * Stores the responses of calls with an idempotency key in the registry, and replays them to retries. The first such

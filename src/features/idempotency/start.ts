@@ -1,6 +1,6 @@
 import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
-import { StoredResponses } from './kept-answers.js';
+import { StoredResponses } from './stored-responses.js';
 
 export function start(host: FeatureHost): StoredResponses {
   const { environment, name: node, clusterParts } = host;

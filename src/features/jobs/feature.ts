@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { createLazyMethods } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/lazy-methods.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';

@@ -1,4 +1,4 @@
-import type { WarningLog } from '../../base/fault-log.js';
+import type { WarningLog } from '../../base/warning-log.js';
 import type { ActiveJobRun, ProxyRun } from './api.js';
 import type { JobContract } from './define-job.js';
 import type { JobPaths } from './job-records.js';

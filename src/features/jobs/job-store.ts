@@ -8,7 +8,7 @@ import type { JobsDeps } from './job-deps.js';
 import { type JobPaths, requireKnownFormat } from './job-records.js';
 import { isEndedState, type RunHead, type RunQuery } from './machine/job-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from './machine/run-records.js';
-import { IsolationTracker } from './machine/trials.js';
+import { IsolationTracker } from './machine/isolation-tracker.js';
 import { EndedCleaner } from './registry/ended-cleaner.js';
 import { findEndedHead } from './registry/job-board.js';
 import { RegistryRuns } from './registry/registry-runs.js';

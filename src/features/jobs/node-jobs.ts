@@ -4,7 +4,7 @@ import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { after } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
 import { checkName } from '../../base/stored-values.js';
 import { nextTurn } from '../../base/time/waiting.js';

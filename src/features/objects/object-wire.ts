@@ -17,7 +17,7 @@ import { BytePool } from '../../base/byte-pool.js';
 import { ByteReader, type ByteWriter, emptyBytes } from '../../base/bytes.js';
 import { metaHeader, type StringMap, toStringMap } from '../../cluster/rpc/context-meta.js';
 import { ClusterError } from '../../base/errors.js';
-import { RepeatedStringReader } from '../../base/repeated-text.js';
+import { RepeatedStringReader } from '../../base/repeated-string-reader.js';
 import type { Codec } from '../../io/codec/api.js';
 import { methodLengthMax } from './define-object.js';
 

@@ -1,7 +1,7 @@
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
-import { callEachNode } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/call-nodes.js';
 import { data, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.js';
 import { optional, required } from '../../host/operations/inputs.js';

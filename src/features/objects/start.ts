@@ -7,7 +7,7 @@ import type { Placement } from '../../state/placement/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { ObjectInfo, TypeInfo } from './object-info.js';
 import { objectsContract } from './operations.js';
-import { replicationFactorOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import { objectHeadersCapability } from '../../host/member-traits.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';

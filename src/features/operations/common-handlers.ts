@@ -1,5 +1,5 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { drain } from './drain.js';
 import type { NodeCondition, OperationsMethods } from './operations-contract.js';

@@ -5,7 +5,7 @@ import { judgeMachine, readMachineInfo } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
 import { compareVersions, describeVersion } from './version-checks.js';
-import { type Concern, healthOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/node-health.js';
 
 /**
  * Maximum number of peers whose clocks are compared. One wrong clock differs from all others, so a few comparisons find

@@ -6,8 +6,8 @@ import { sinks } from '../../state/sinks/feature.js';
 import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
-import { logWrongReplication } from './read-keeping.js';
-import { type Concern, healthOf } from '../../host/concerns.js';
+import { logWrongReplication } from './read-storage-layout.js';
+import { type Concern, healthOf } from '../../host/node-health.js';
 import { isIsolated } from '../../host/isolated.js';
 
 const isolation: Concern = {

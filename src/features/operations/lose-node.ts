@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { isNodeName } from '../../base/ids.js';
 import { optionError } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { callEachNode } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/call-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { placement } from '../../state/placement/feature.js';
 import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
@@ -11,7 +11,7 @@ import { findStrictStreams } from '../../state/streams/api/strict-replicas.js';
 import { streams } from '../../state/streams/feature.js';
 import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
 import { describeRole } from './weak-points.js';
-import { findLostSlots } from '../../state/placement/api/given-up-slots.js';
+import { findLostSlots } from '../../state/placement/api/lost-slots.js';
 import { perNode } from '../../host/host-of.js';
 
 /** The nodes that are declared lost. Only a node with a data directory tracks them. */

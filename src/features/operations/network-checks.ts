@@ -24,7 +24,7 @@ import { compareVersions } from './version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { byMethod, findCapable } from '../../host/capabilities.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
-import { mergeWeakPoints } from '../../host/concerns.js';
+import { mergeWeakPoints } from '../../host/node-health.js';
 
 /** The guest connection to a node that the checks use. */
 export interface CheckingGuest extends OperationsCaller {

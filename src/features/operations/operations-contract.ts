@@ -2,8 +2,8 @@ import { call, defineService, type MethodInput, type MethodOutput, stream } from
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
 import type { VoterRow } from './node-voters.js';
-import { warningsWire, noticesWire } from '../../host/concerns-wire.js';
-import type { WeakPoint } from '../../host/concerns.js';
+import { warningsWire, noticesWire } from '../../host/health-wire.js';
+import type { WeakPoint } from '../../host/node-health.js';
 
 /** The state of a node that an operator must know before a change such as a drain or a backup. */
 export interface NodeCondition {

@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import { checkWord } from '../../base/option-checks.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import type { OperationRequest, PermissionHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having, list, size } from '../../config/kinds.js';
 import { defineCommand, defineLocalCommand } from '../../host/commands/command.js';

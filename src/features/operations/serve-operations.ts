@@ -6,17 +6,17 @@ import { createCommonHandlers, findStarting } from './common-handlers.js';
 import { isNextToStop } from './drain.js';
 import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
 import { NodeVoters } from './node-voters.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { findOpening } from '../../host/readiness.js';
 import { findUnserved, findWaiting, loseNode } from './lose-node.js';
-import { watchStorageLayout } from './read-keeping.js';
+import { watchStorageLayout } from './read-storage-layout.js';
 import { findNeededReplicas, findUnreplicated } from './unreplicated-streams.js';
 import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.js';
-import { replicationOptionOf } from '../../host/copies.js';
+import { replicationOptionOf } from '../../host/replication-factor.js';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {

@@ -1,9 +1,9 @@
-import { listNames, type WeakPoint } from '../../host/concerns.js';
-import type { ReplicationFactor, ReplicationOption } from '../../host/copies.js';
+import { listNames, type WeakPoint } from '../../host/node-health.js';
+import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.js';
 import { findOnlyZone } from '../../base/zone-spread.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
-import { awaitsStrict } from '../../state/streams/api/first-copy.js';
-import { hubCacheStreamPrefix } from '../files/api/hub-copy-streams.js';
+import { awaitsStrict } from '../../state/streams/api/first-replica.js';
+import { hubCacheStreamPrefix } from '../files/api/hub-cache-streams.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
 /** A member with a data directory. */

@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../base/errors.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { DeviceQuirks, Progress, FirmwareStatus } from './machine/device-signs.js';
+import type { DeviceQuirks, Progress, FirmwareStatus } from './machine/firmware-status.js';
 import type { FirmwareProtocol } from './machine/rollout-head.js';
 
 /** Sends a command to one device, and resolves with its output. */

@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../host/feature.js';
-import { callWire } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/call-nodes.js';
 import { refToName } from '../devices/api/device-names.js';
 import type { DeviceServices } from '../devices/api/device-services.js';
 import { rolloutsRef } from './rollouts-ref.js';

@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../host/feature.js';
-import { callWire } from '../../host/operations/ask-nodes.js';
+import { callWire } from '../../host/operations/call-nodes.js';
 import { nameToRef } from '../devices/api/device-names.js';
 import { messageHoldOf } from '../devices/api/message-hold.js';
 import { dialects } from './firmware-dialects.js';

@@ -1,5 +1,5 @@
 import { ClusterError, readField } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { waitFor } from '../../base/time/waiting.js';
@@ -7,9 +7,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { registry } from '../../state/registry/feature.js';
 import { files } from '../files/feature.js';
-import { FirmwareStatusCache } from './heard-signs.js';
+import { FirmwareStatusCache } from './firmware-status-cache.js';
 import { holdWrites } from './hold-writes.js';
-import { LeaderHandlers } from './leader-answers.js';
+import { LeaderHandlers } from './leader-handlers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { ProgressTracker } from './progress-tracker.js';
 import { RolloutLeader } from './rollout-leader.js';

@@ -1,7 +1,7 @@
 import { choice, fields } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { follow, nodesOf } from '../../host/operations/call-nodes.js';
 import { flag, required } from '../../host/operations/inputs.js';
 import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
 import type { Requester, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';

@@ -2,7 +2,7 @@ import { closableGenerator, readUntil } from '../../base/closable-items.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { callWire, follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, follow, nodesOf } from '../../host/operations/call-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkUsable } from '../../host/running-node.js';
 import { registry } from '../../state/registry/feature.js';

@@ -10,7 +10,7 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import { retryPauseMs } from '../../base/time/retry.js';
 import { sleep, waitUntil } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { resources } from '../../state/resources/feature.js';
 import type { RolloutStatus } from './api.js';

@@ -2,8 +2,8 @@ import { call, stream } from '../../cluster/rpc/contract.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.js';
-import type { CachedFirmwareStatus } from './heard-signs.js';
-import type { Progress } from './machine/device-signs.js';
+import type { CachedFirmwareStatus } from './firmware-status-cache.js';
+import type { Progress } from './machine/firmware-status.js';
 
 /** The device scope of the user on whose behalf a call is made. Without it, all devices are allowed. */
 export interface InScope {

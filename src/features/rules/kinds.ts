@@ -8,7 +8,7 @@ import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { findPeerError } from '../../io/nodejs/optional-peers.js';
-import { followProducts, watchCompatibility } from './check/product-fit.js';
+import { followProducts, watchCompatibility } from './check/product-compatibility.js';
 import { CompiledCapacity } from './compiled-capacity.js';
 import { ruleFields } from './options.js';
 import { receiversOf } from './receivers/node-receivers.js';

@@ -7,7 +7,7 @@ import { read as readFields } from '../../config/read.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import type { RuleExtensions } from './api.js';
 import type { RuleSource } from './rule-compiler.js';
-import type { RuleFault } from './rule-fault.js';
+import type { RuleFault } from './rule-file-error.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { HostNode } from '../../host/host-node.js';
 import { productsOf } from '../devices/api/node-products.js';
@@ -94,8 +94,8 @@ async function compileFiles(
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
   const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }] = await Promise.all([
     import('./rule-compiler.js'),
-    import('./rule-fault.js'),
-    import('../../config/doubtful-texts.js'),
+    import('./rule-file-error.js'),
+    import('../../config/yaml-warnings.js'),
   ]);
   const sources: RuleSource[] = [];
   const errors: RuleFault[] = [];

@@ -3,7 +3,7 @@ import { call, stream } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
-import { follow, nodesOf, requireService } from '../../host/operations/ask-nodes.js';
+import { follow, nodesOf, requireService } from '../../host/operations/call-nodes.js';
 import { Live, toMessage } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { boolean, choice, duration, fields } from '../../config/kinds.js';
@@ -21,7 +21,7 @@ import type { Startup } from '../../host/startup.js';
 import type { ResourceDifference, ResourceSource } from '../../state/resources/api.js';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
-import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-answers.js';
+import type { RuleCheck, RuleInfo, RulePage, DryRunRequest, TrialResult } from './cluster/rule-results.js';
 import { rulesService as rules } from './cluster/service-name.js';
 import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
@@ -31,7 +31,7 @@ import type { RuleActivity } from './rule-view.js';
 import { listInScope, toScopedRequest } from './scoped-alarms.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { alarmOfTenant, alarmsOfTenant, findOwnInfo, rulesOfTenant, toClusterRule } from './tenant-calls.js';
-import { pastOperations } from './trial/past-operations.js';
+import { pastOperations } from './dry-run/past-operations.js';
 
 /**
  * The input of a method. A method covers the whole cluster, or with `here` only the node that responds. An unknown rule

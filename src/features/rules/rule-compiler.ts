@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import { finishNow, type Sliced } from '../../base/time/slices.js';
 import type { RuleExtensions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
-import type { RuleFault } from './rule-fault.js';
+import type { RuleFault } from './rule-file-error.js';
 import { RuleFile, type RuleSource } from './rule-file.js';
 import { type CompiledRule, RuleReader } from './rule-reader.js';
 import { builtInSteps, fixedSteps, tenantSteps } from './steps/built-in-steps.js';

@@ -8,7 +8,7 @@ import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
 import { FileField, type SecretSource } from './fields/file-field.js';
 import { findChild, positionOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
-import type { RuleFault } from './rule-fault.js';
+import type { RuleFault } from './rule-file-error.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
 
 /** A rule file: its name, which appears in error messages, and its content. */

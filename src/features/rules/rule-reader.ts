@@ -1,6 +1,6 @@
 import { findCommentsEnd } from '../../config/yaml-comments.js';
 import { countPatterns, patternsAdvice, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
-import { expectedOf } from '../../config/faults.js';
+import { expectedOf } from '../../config/field-errors.js';
 import { ClusterError } from '../../base/errors.js';
 import { joinSteps, type Sliced } from '../../base/time/slices.js';
 import { countPatternSegments, measurePattern, parsePattern, type TopicPattern } from '../../base/topic.js';
@@ -8,8 +8,8 @@ import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, Rule
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
 import type { FindModel } from './check/model-check.js';
-import { findRuleWarnings } from './check/rule-doubts.js';
-import { findTotalWarnings } from './totals/total-doubts.js';
+import { findRuleWarnings } from './check/rule-warnings.js';
+import { findTotalWarnings } from './totals/total-warnings.js';
 import { type CreateNode, type FlowPlan, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
@@ -25,11 +25,11 @@ import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FileField } from './fields/file-field.js';
-import { DeferredExpressions } from './fields/later-expressions.js';
+import { DeferredExpressions } from './fields/deferred-expressions.js';
 import { readTotal } from './fields/read-total.js';
 import type { TotalPlan } from './machine/rule-plan.js';
 import { RuleWeight } from './fields/rule-weight.js';
-import { type AttributesPlan, AttributesReader } from './facts/read-facts.js';
+import { type AttributesPlan, AttributesReader } from './attributes/read-attributes.js';
 import { ruleFields } from './options.js';
 import { tenantSegmentsMax } from '../../base/limits.js';
 import { toClusterName } from '../../base/tenant-names.js';

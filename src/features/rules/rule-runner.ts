@@ -2,7 +2,7 @@ import { read } from '../../config/read.js';
 import { assert } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
-import type { Startable } from '../../base/life-cycle.js';
+import type { Startable } from '../../base/lifecycle.js';
 import { findTenant } from '../../base/tenant-names.js';
 import type { FoundLag } from '../../host/lags.js';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';

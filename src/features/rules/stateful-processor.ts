@@ -1,7 +1,7 @@
 import { must } from '../../base/assert.js';
 import type { RuleMessage } from './api.js';
-import { findKey } from './event-judge.js';
-import { findTopicDevice } from './facts/fact-names.js';
+import { findKey } from './event-evaluator.js';
+import { findTopicDevice } from './attributes/attribute-names.js';
 import { findQuota, ruleHostOf, partsToKeyedDeps, type RuleParts } from './rule-parts.js';
 import type { CompiledRule } from './rule-reader.js';
 import { stateKeyOf } from './state/alarm-topic.js';

@@ -4,7 +4,7 @@ import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { toClusterName } from '../../base/tenant-names.js';
 import { perClock } from '../../base/time/per-clock.js';
-import type { Concern } from '../../host/concerns.js';
+import type { Concern } from '../../host/node-health.js';
 import { awaitTurnToAbort, stuckAfterMs } from './quota/stuck-work.js';
 
 /** The stream or bridge to which a step sends. */

@@ -1,7 +1,7 @@
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
-import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-answers.js';
+import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-results.js';
 
 /** Translates the rule name in a tenant's request to its cluster name. */
 export function toClusterRule<Input extends { readonly name: string }>(input: Input, tenant: string): Input {

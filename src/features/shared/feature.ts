@@ -1,4 +1,4 @@
-import { replicationFactorOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { RoleSuccession } from '../../state/placement/api/role-succession.js';
 import { hasStoredRole } from '../../state/placement/api/stored-roles.js';

@@ -1,4 +1,4 @@
-import { replicationFactorOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { RoleSuccession } from '../../state/placement/api/role-succession.js';
 import { placementOf } from '../../state/placement/feature.js';

@@ -5,7 +5,7 @@ import { wiresOf } from '../../host/operations/wire.js';
 import type { SettledTask } from './api.js';
 import { type SettleEntry, settleFields, takeFields } from './options.js';
 import { workersContract, workersRef } from './wires.js';
-import { readWorkId, requireWork } from './work-rights.js';
+import { readWorkId, requireWork } from './work-permissions.js';
 
 const wires = wiresOf(workersContract);
 /**

@@ -11,7 +11,7 @@ import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 import { PendingOutcomes } from './pending-outcomes.js';
 import { workersContract } from './wires.js';
-import { readWorkId, toWorkName } from './work-rights.js';
+import { readWorkId, toWorkName } from './work-permissions.js';
 import { prepareSource, type WorkSource } from './work-sources.js';
 import { WorkerSession } from './worker-session.js';
 

@@ -15,7 +15,7 @@ import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster
 import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.js';
 import type { CancelTimer } from '../../base/clock.js';
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { every } from '../../base/time/every.js';
 import { sleep } from '../../base/time/waiting.js';
@@ -28,7 +28,7 @@ import { ConsumedEvent, MergedIterator, toSettings } from '../../state/streams/a
 import { streams } from '../../state/streams/feature.js';
 import { jobs } from '../jobs/feature.js';
 import type { Take } from './options.js';
-import { isKeep, toSampleTopic, type WorkId } from './work-rights.js';
+import { isKeep, toSampleTopic, type WorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
 

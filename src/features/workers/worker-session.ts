@@ -11,7 +11,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 import type { PendingOutcomes } from './pending-outcomes.js';
-import { type WorkId, writeWorkId } from './work-rights.js';
+import { type WorkId, writeWorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
 
 /** A task that a source offers to a worker. */

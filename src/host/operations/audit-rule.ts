@@ -1,4 +1,4 @@
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 import { readField } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
 

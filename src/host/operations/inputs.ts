@@ -3,7 +3,7 @@ import { boolean, converted, count, data, either, list, text } from '../../confi
 import { findDurationMs } from '../../config/units.js';
 import { textToTime, timeFromNow } from '../../base/date-text.js';
 import { readPairs } from '../commands/read-pairs.js';
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 
 type Described<F extends Field, Is extends Presence = PresenceIn<F>> = Field<Given<F>, Resolved<F>, Is>;
 type Text<Is extends Presence> = Field<string, string, Is>;

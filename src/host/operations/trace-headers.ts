@@ -1,4 +1,4 @@
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 
 type Headers = Readonly<Record<string, string>>;
 

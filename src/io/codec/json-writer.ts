@@ -10,7 +10,7 @@ import { isPlainObject } from '../../base/data.js';
 import { stringify, toJson } from '../../base/plain-json.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
-import { eachChunk, Utf8Builder } from './text-bytes.js';
+import { eachChunk, Utf8Builder } from './utf8-builder.js';
 import { wasWide } from './wide-objects.js';
 
 /** Steps per chunk. Writing a chunk takes a few milliseconds. */

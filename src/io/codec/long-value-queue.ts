@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { PayloadView } from '../../base/payload-view.js';
-import { OrderedTaskQueue } from '../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../base/time/ordered-task-queue.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { rememberBytes } from './known-bytes.js';

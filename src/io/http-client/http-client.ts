@@ -7,10 +7,10 @@ import type { Address } from '../../base/address.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import type { TurnBudget } from '../../base/time/turn-budget.js';
 import type { ConnectTls } from '../tls/tls-options.js';
-import { decodeResponseBody } from './answer-text.js';
+import { decodeResponseBody } from './response-text.js';
 import { findProxy, type HttpProxy } from './find-proxy.js';
 import { ProxyRoute } from './proxy-route.js';
-import { throttleResponse } from './throttle-answer.js';
+import { throttleResponse } from './throttle-response.js';
 
 /** One request. With `tls` it is HTTPS. */
 export interface HttpRequest extends Address {

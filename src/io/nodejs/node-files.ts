@@ -3,9 +3,9 @@ import { type FileHandle, mkdir, open, readdir, rename, rm, rmdir, stat, statfs 
 import { join } from 'node:path';
 import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
-import { lockDirectory } from './folder-lock.js';
+import { lockDirectory } from './directory-lock.js';
 import { findSystemCode } from '../transport/transport-errors.js';
-import { fileMode, directoryMode } from './private-folder.js';
+import { fileMode, directoryMode } from './private-directory.js';
 import { fromDiskName, retryWhileBlocked, toDiskPath } from './windows-files.js';
 
 /** A data directory on a real disk. */

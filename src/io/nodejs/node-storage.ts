@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type DataDirectory, type DataDirectoryDeps, openDataDirectory } from '../storage/data-folder.js';
+import { type DataDirectory, type DataDirectoryDeps, openDataDirectory } from '../storage/data-directory.js';
 import { NodeFiles } from './node-files.js';
 import { NodeSecrets } from './node-secrets.js';
-import { makePrivate } from './private-folder.js';
+import { makePrivate } from './private-directory.js';
 
 /** Opens a data directory on the local disk. Only nodes that have a data directory load this module. */
 export async function openDataDirectoryAt(

@@ -5,7 +5,7 @@ import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentScan } from './machi
 import { SegmentWalk } from './machine/segment-walk.js';
 import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
 import { WriterSegment } from './machine/writer-segment.js';
-import { StartMarker, isStartMarker } from './first-note.js';
+import { StartMarker, isStartMarker } from './start-marker.js';
 import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
 import { draftSuffix, type LogDirectory, type Segment, SegmentFiles } from './segment-files.js';

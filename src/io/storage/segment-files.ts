@@ -6,7 +6,7 @@ import { RecentBytes } from './machine/recent-bytes.js';
 import { SeekIndex } from './machine/seek-index.js';
 import { type SegmentFile, segmentName } from './machine/segments.js';
 import type { Files, OpenFile } from './files.js';
-import type { StartMarker } from './first-note.js';
+import type { StartMarker } from './start-marker.js';
 import { readWindow } from './read-window.js';
 
 /** A segment of an open log. */

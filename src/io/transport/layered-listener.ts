@@ -2,7 +2,7 @@ import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../../base/address.js';
 import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { LimitedLog } from '../../base/limited-log.js';
 import type { Logger } from '../../base/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
@@ -19,7 +19,7 @@ import {
   type UnauthenticatedDropReason,
   UnauthenticatedLimit,
   type UnauthenticatedLimitOptions,
-} from './stranger-limit.js';
+} from './unauthenticated-limit.js';
 
 /** An incoming connection, as it is passed from layer to layer. */
 export interface IncomingStream {

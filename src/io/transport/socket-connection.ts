@@ -6,7 +6,7 @@ import { ByteQueue } from './byte-queue.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 import { findSystemCode } from './transport-errors.js';
 import { SlowReader, type UnreadBytes } from './unread-bytes.js';
-import { writeDirectly } from './write-at-once.js';
+import { writeDirectly } from './write-directly.js';
 
 export interface SocketConnectionDeps {
   readonly socket: Duplex;

@@ -1,7 +1,7 @@
 import type { Server } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { readField } from '../../base/errors.js';
-import type { WarningLog } from '../../base/fault-log.js';
+import type { WarningLog } from '../../base/warning-log.js';
 import { textToBytes } from '../../base/text.js';
 import type { ConnectionServer } from './connections.js';
 import type { Counter } from '../metrics/api.js';

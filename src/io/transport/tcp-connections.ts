@@ -1,7 +1,7 @@
 import { connect, createServer, Socket, type SocketConstructorOpts } from 'node:net';
 import { type Address, addressToText } from '../../base/address.js';
 import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { batchAccepts } from './accept-batches.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';

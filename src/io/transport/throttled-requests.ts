@@ -5,7 +5,7 @@ import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
 import { readField } from '../../base/errors.js';
 import { TurnBudget } from '../../base/time/turn-budget.js';
-import { ReadThrottle } from './crowded-reads.js';
+import { ReadThrottle } from './read-throttle.js';
 
 /** Parsing budget per event loop turn, in lines. A header is one line, and a chunk of a chunked body is two. */
 const linesPerTurn = 2048;

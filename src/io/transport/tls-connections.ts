@@ -16,7 +16,7 @@ import {
 import { type Address, addressToText } from '../../base/address.js';
 import { after, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import type {
   Connection,
@@ -36,11 +36,11 @@ import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
 import { type ListenFailures, startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tcp-connections.js';
-import { findTlsError } from './tls-faults.js';
+import { findTlsError } from './tls-errors.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
 import { withoutUndefined } from '../../base/option-checks.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from './stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from './unauthenticated-limit.js';
 import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */

@@ -3,7 +3,7 @@ import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { type Address, findAddress } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import type { Clock } from '../../base/clock.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { datagramBytesMax } from '../../base/limits.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';

@@ -28,7 +28,7 @@ import { read } from '../../config/read.js';
 import { nodeFields } from '../options/node-fields.js';
 import { resolveNodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
-import { readUserName } from '../../io/nodejs/process-facts.js';
+import { readUserName } from '../../io/nodejs/process-info.js';
 
 const guestFields = fields({
   /** Addresses of nodes as `host:port`, tried in order. @defaultValue ports 7700 to 7715 on 127.0.0.1 */

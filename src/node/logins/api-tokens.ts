@@ -12,17 +12,17 @@ import { withoutUndefined } from '../../base/option-checks.js';
 import type { Secrets } from '../../base/secrets.js';
 import { createSerializer, type Serializer } from '../../base/time/serializer.js';
 import { within } from '../../base/time/waiting.js';
-import type { NodeHealth, HealthFinding } from '../../host/concerns.js';
+import type { NodeHealth, HealthFinding } from '../../host/node-health.js';
 import { expiresSoon } from '../../host/expires-soon.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
-import { PendingRevocations } from './pending-ends.js';
+import { PendingRevocations } from './pending-revocations.js';
 import { findStoredToken, pathToId, type StoredToken, LazyToken } from './stored-token.js';
 import { ownerOf, requireCapacity, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../base/tenant-names.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
-import { tokensPath } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/tokens-path.js';
 
 /** Lets consoles notify each other of a revoked token without the registry. */
 export interface TokenNotifier {

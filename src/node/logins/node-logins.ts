@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { waitUntil } from '../../base/time/waiting.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { perNode } from '../../host/host-of.js';
 import { passwordsOf } from '../../host/node-passwords.js';
-import { callEachNode } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/call-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { NodeSecrets } from '../../io/nodejs/node-secrets.js';
 import { registry } from '../../state/registry/feature.js';

@@ -2,7 +2,7 @@ import type { AccountLogin, RsocketClient } from '../../cluster/link/link-option
 import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
 import { isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { remoteToHost } from '../../base/ip-range.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { Caller } from './caller.js';

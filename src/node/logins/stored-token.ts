@@ -2,7 +2,7 @@ import { roleFields } from '../../cluster/access/options.js';
 import type { Resolved } from '../../config/field.js';
 import { count, fields, having, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
-import { tokensPath } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/tokens-path.js';
 
 const { view, manage, publish, subscribe, request, call, follow, append, start, work, consume, provide, join } =
   roleFields.shape;

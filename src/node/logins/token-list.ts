@@ -8,7 +8,7 @@ import { cautiousMs, majorityMs } from '../../base/time/cautious-time.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
 import { pathToId, type StoredToken, LazyToken } from './stored-token.js';
-import { tokensPath } from '../../state/resources/api/token-folder.js';
+import { tokensPath } from '../../state/resources/api/tokens-path.js';
 
 export interface TokenListParts {
   readonly registry: Pick<Registry, 'list'>;

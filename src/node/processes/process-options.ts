@@ -6,7 +6,7 @@ import { nodeFields } from '../options/node-fields.js';
 import type { NodeOptions } from '../options/node-options.js';
 import { local } from '../../cluster/membership/node-profiles.js';
 import { isRestoredLabel } from '../../base/restored-label.js';
-import { readStoredNodeName } from '../../io/nodejs/folder-name.js';
+import { readStoredNodeName } from '../../io/nodejs/stored-node-name.js';
 
 /** The position of one process among the processes of a machine. */
 export interface ProcessPosition {

@@ -4,7 +4,7 @@ import type { SimilarSubscription } from './api.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
 import type { ExplainedGroup, Explanation } from '../../cluster/bus/explain.js';
-import { callEachNode } from '../../host/operations/ask-nodes.js';
+import { callEachNode } from '../../host/operations/call-nodes.js';
 import type { RequestNode } from '../../host/operations/operation-request.js';
 import { defineWire } from '../../host/operations/wire.js';
 import { type ExplainQuery, guestContract } from '../guests/guest-contract.js';

@@ -1,7 +1,7 @@
 import type { Given } from '../../config/field.js';
 import { choice, duration, fields } from '../../config/kinds.js';
 import { logLevels, type LogLevel } from '../../base/logger.js';
-import type { MissingNode } from '../../host/operations/ask-nodes.js';
+import type { MissingNode } from '../../host/operations/call-nodes.js';
 import { optional, required } from '../../host/operations/inputs.js';
 
 /** Duration of a log level change. A change always expires, so that a forgotten `debug` does not fill a disk. */

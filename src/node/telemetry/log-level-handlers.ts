@@ -3,7 +3,7 @@ import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { read } from '../../config/read.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import { servedContract } from '../guests/guest-contract.js';
 import {

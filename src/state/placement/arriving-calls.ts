@@ -14,7 +14,7 @@ import {
 } from '../../cluster/link/api.js';
 import { findMissingMethod } from './api/missing-method.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
-import { streamFailureToError, findSizeError, isRefusal } from './call-faults.js';
+import { streamFailureToError, findSizeError, isRefusal } from './call-errors.js';
 import { type CallHead, callId, readCallHead, readOwner, takeData, writeCallHead, writeOwner } from './call-wire.js';
 
 export interface ArrivingCallsDeps {

@@ -11,7 +11,7 @@ import { ByteReader } from '../../base/bytes.js';
 import type { NodeId } from '../../base/ids.js';
 import { nodeNameBytesMax } from '../../base/limits.js';
 import type { PayloadView } from '../../base/payload-view.js';
-import { RepeatedStringReader } from '../../base/repeated-text.js';
+import { RepeatedStringReader } from '../../base/repeated-string-reader.js';
 import { keyBytesMax, roleNameBytesMax } from './machine/placement-wire.js';
 import type { CallId } from './arrived-call.js';
 

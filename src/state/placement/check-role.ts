@@ -3,7 +3,7 @@ import { checkFunction, checkInteger, optionError } from '../../base/option-chec
 import { isWellFormed, utf8Length } from '../../base/text.js';
 import { roleNameBytesMax } from './machine/placement-wire.js';
 import type { PlacementRole } from './api.js';
-import { internalKeyPrefix } from './answer-memory.js';
+import { internalKeyPrefix } from './stored-responses.js';
 import { isValidSlotCount, slotsMax } from './placement-rows.js';
 
 /** Validates the definition of a role. Throws `invalid-options`. */

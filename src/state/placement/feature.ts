@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { replicationFactorOf } from '../../host/copies.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import type { HostNode } from '../../host/host-node.js';
 import { hostOf } from '../../host/host-of.js';
@@ -8,7 +8,7 @@ import { registry } from '../registry/feature.js';
 import { sinks } from '../sinks/feature.js';
 import type { Placement } from './api.js';
 import { hasStoredRole } from './api/stored-roles.js';
-import { dataDirectoryContract } from './folder-contract.js';
+import { dataDirectoryContract } from './data-directory-contract.js';
 import type { PlacementHostOptions, RunningPlacement } from './start.js';
 
 /** The placement feature, which gives each key an owner and followers. */

@@ -13,7 +13,7 @@ import type { SlotContents } from './machine/slot-contents.js';
 import { checkKey } from './check-role.js';
 import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
-import { RoleHealth } from './role-concerns.js';
+import { RoleHealth } from './role-health.js';
 import { RoleMode } from './role-mode.js';
 import type { RoleDefinition, HostedRoleDeps } from './hosted-role-deps.js';
 import { RoleOutsiders } from './role-outsiders.js';

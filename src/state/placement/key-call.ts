@@ -9,7 +9,7 @@ import type { Link, Stream, StreamFault, StreamSink } from '../../cluster/link/a
 import type { KeyCall as KeyCallRequest } from './api.js';
 import { findMissingMethod } from './api/missing-method.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
-import { streamFailureToError, findSizeError, isRefusal } from './call-faults.js';
+import { streamFailureToError, findSizeError, isRefusal } from './call-errors.js';
 import type { CallQueue, QueuedCall } from './call-queue.js';
 import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
 

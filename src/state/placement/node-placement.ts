@@ -3,7 +3,7 @@ import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ByteReader } from '../../base/bytes.js';
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
@@ -18,8 +18,8 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
 import type { SinkRole } from '../sinks/api.js';
-import type { NodeHealth } from '../../host/concerns.js';
-import type { ReplicationFactor } from '../../host/copies.js';
+import type { NodeHealth } from '../../host/node-health.js';
+import type { ReplicationFactor } from '../../host/replication-factor.js';
 import type { Startup } from '../../host/startup.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { SharedTable, TableChange } from '../../cluster/table/api.js';
@@ -36,7 +36,7 @@ import type { MemberDataDirectories } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
 import { StoreCapacity } from './stored/store-capacity.js';
-import type { RetainedRecords } from './api/spared-records.js';
+import type { RetainedRecords } from './api/retained-records.js';
 
 export interface NodePlacementDeps {
   readonly links: Links;

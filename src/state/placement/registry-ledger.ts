@@ -8,7 +8,7 @@ import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './mach
 import { watchLostNodes } from '../registry/api/lost-nodes.js';
 import type { RegistryChange } from '../registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
-import { claimsPath, claimToJson, jsonToClaim } from './claim-text.js';
+import { claimsPath, claimToJson, jsonToClaim } from './claim-json.js';
 
 export interface RegistryLedgerDeps {
   readonly registry: Registry;

@@ -1,7 +1,7 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { RoleMachine } from './machine/role-machine.js';
-import { ResponsesChange, responsesKey, ResponseSweeper } from './answer-memory.js';
+import { ResponsesChange, responsesKey, ResponseSweeper } from './stored-responses.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import type { SlotChanges } from './slot-changes.js';
 

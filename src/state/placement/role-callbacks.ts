@@ -1,7 +1,7 @@
 import { sameBytes } from '../../base/bytes.js';
 import type { Logger } from '../../base/logger.js';
 import type { PlacementRole, RecordSide } from './api.js';
-import { mergeResponses, internalKeyPrefix } from './answer-memory.js';
+import { mergeResponses, internalKeyPrefix } from './stored-responses.js';
 import { checkValue } from './slot-changes.js';
 
 /** Calls the callbacks of a module. An error in them is logged, and never reaches the state machine. */

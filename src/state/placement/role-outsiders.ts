@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
-import type { SlotEnd } from './folder-contract.js';
+import type { SlotEnd } from './data-directory-contract.js';
 import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
 
 /** Queries the data directories of the other members. */

@@ -1,4 +1,4 @@
-import type { ReplicationFactor } from '../../host/copies.js';
+import type { ReplicationFactor } from '../../host/replication-factor.js';
 import type { PlacementRole } from './api.js';
 import type { RoleSettings } from './machine/role-context.js';
 import type { RoleView } from './role-view.js';

@@ -1,4 +1,4 @@
-import { internalKeyPrefix } from './answer-memory.js';
+import { internalKeyPrefix } from './stored-responses.js';
 import type { RecordTest, RoleInfo } from './api.js';
 import { isComplete } from './machine/confirmations.js';
 import type { RoleContext } from './machine/role-context.js';

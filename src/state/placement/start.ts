@@ -1,19 +1,19 @@
 import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
 import type { Placement } from './api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
-import { healthOf } from '../../host/concerns.js';
-import { replicationFactorOf } from '../../host/copies.js';
+import { healthOf } from '../../host/node-health.js';
+import { replicationFactorOf } from '../../host/replication-factor.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
 import { nodeSinksOf } from '../sinks/api/durable-publisher-of.js';
 import { degradedNodesOf } from './api/degraded-nodes.js';
 import { hasStoredRole } from './api/stored-roles.js';
-import { SinkReplicas } from './sink-copies.js';
-import { dataDirectoryContract, type SlotEnd } from './folder-contract.js';
+import { SinkReplicas } from './sink-replicas.js';
+import { dataDirectoryContract, type SlotEnd } from './data-directory-contract.js';
 import { readSlotEnds } from './stored/read-slot-ends.js';
 import { placementMetrics } from './placement-metrics.js';
-import { retainedRecordsOf } from './api/spared-records.js';
+import { retainedRecordsOf } from './api/retained-records.js';
 
 /** The options of the node that placement reads. */
 export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;

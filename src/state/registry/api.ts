@@ -7,7 +7,7 @@ import type {
   RegistryEntry,
   RegistryListing,
 } from './api/registry-backend.js';
-import type { ProcessFacts } from '../../base/process-facts.js';
+import type { ProcessFacts } from '../../base/process-info.js';
 import type { Duration } from '../../config/units.js';
 
 /**

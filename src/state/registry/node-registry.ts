@@ -11,8 +11,8 @@ import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { Registry, RegistryState } from './api.js';
-import type { UserLocks } from './client/lent-locks.js';
-import type { VoterStatus } from './machine/answers.js';
+import type { UserLocks } from './client/user-locks.js';
+import type { VoterStatus } from './machine/responses.js';
 import type { ResolvedRegistryOptions } from './options.js';
 
 /** The options of the node that the registry reads. */

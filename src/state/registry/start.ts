@@ -1,15 +1,15 @@
 import { findAddress } from '../../base/address.js';
 import { must } from '../../base/assert.js';
 import { errorText, withoutCode } from '../../base/errors.js';
-import { type Concern, healthOf } from '../../host/concerns.js';
+import { type Concern, healthOf } from '../../host/node-health.js';
 import { RegistryClient } from './client/registry-client.js';
 import type { NodeMetadata } from './client/service-directory.js';
-import { retryUntilAborted } from './client/waiting.js';
+import { retryUntilAborted } from './client/retry-until-aborted.js';
 import type { Registry, RegistryState } from './api.js';
 import type { RegistryHostOptions, RunningRegistry } from './node-registry.js';
 import { startEmbedded } from './start-embedded.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { readProcessInfo } from '../../io/nodejs/process-facts.js';
+import { readProcessInfo } from '../../io/nodejs/process-info.js';
 import { registryMetrics } from './registry-metrics.js';
 
 type RegistryHost = FeatureHost<RegistryHostOptions>;

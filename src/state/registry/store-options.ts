@@ -1,5 +1,5 @@
 import type { Resolved } from '../../config/field.js';
-import { isRecord } from '../../config/faults.js';
+import { isRecord } from '../../config/field-errors.js';
 import { choice, code, duration, either, fields, having, list, secret, size, text } from '../../config/kinds.js';
 import { isBytes } from '../../base/data.js';
 import { bytesToText } from '../../base/text.js';

@@ -1,7 +1,7 @@
 import type { Unlisten } from '../../base/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';
-import type { Concern, RaisedConcern, WeakPoint } from '../../host/concerns.js';
+import type { Concern, RaisedConcern, WeakPoint } from '../../host/node-health.js';
 import type { Lag } from '../../host/lag.js';
 
 /** YAML with one or more documents. */

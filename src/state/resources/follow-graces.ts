@@ -2,7 +2,7 @@ import { onGrid } from '../../base/time/grid.js';
 import { createYield } from '../../base/time/turns.js';
 import { type Absence, dataOwnersOf, type OwnerSource } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { retainedRecordsOf } from '../placement/api/spared-records.js';
+import { retainedRecordsOf } from '../placement/api/retained-records.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
 import { streams as streamsFeature } from '../streams/feature.js';
 import type { ResourceMirror } from './resource-mirror.js';

@@ -1,7 +1,7 @@
 /** Compatibility with nodes up to release 23bcc59, which do not support tenants. */
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { HostNode } from '../../host/host-node.js';
 import { resourceService } from './api/resource-changes.js';
 import type { ResourceMirror } from './resource-mirror.js';

@@ -8,11 +8,11 @@ import { tenantOf } from './stored-resource.js';
 import type { NodeReport } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
 import { needsAttention, resourceContract } from './operations.js';
-import { healthOf, type HealthFinding } from '../../host/concerns.js';
-import { warningsWire, noticesWire } from '../../host/concerns-wire.js';
+import { healthOf, type HealthFinding } from '../../host/node-health.js';
+import { warningsWire, noticesWire } from '../../host/health-wire.js';
 import { lagsOf } from '../../host/lags.js';
 import { coreTag } from '../../host/node-version.js';
-import { callWire, nodesOf } from '../../host/operations/ask-nodes.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import type { ReportQuery } from './commands/show-commit.js';
 
 export interface ReportSources {

@@ -4,7 +4,7 @@ import { escapeControls } from '../../base/log-text.js';
 import { checkInteger, withoutUndefined } from '../../base/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
 import type { GuestCommandRuntime, CommandRuntime } from '../../host/commands/command.js';
-import { isForOperator, listNames } from '../../host/concerns.js';
+import { isForOperator, listNames } from '../../host/node-health.js';
 import {
   anyText,
   flag,
@@ -37,7 +37,7 @@ import {
   toSources,
 } from './api/resource-changes.js';
 import { type DocumentError, isDocumentError } from './api/open-document.js';
-import { printNodeWarnings } from './commands/hint-at-concerns.js';
+import { printNodeWarnings } from './commands/print-node-warnings.js';
 import { differenceToLines, resourceToLine, revisionToLine } from './commands/resource-lines.js';
 import { readSources, combineErrors } from './read-sources.js';
 import type { Verdict } from './resource-checker.js';
@@ -320,19 +320,17 @@ function toDocumentErrors(error: unknown): readonly DocumentError[] {
   if (code !== 'invalid-options' && code !== 'too-large') throw error;
   const errors = Array.isArray(details) ? details.filter(isDocumentError) : [];
   if (errors.length === 0) return [{ line: 1, column: 1, message: withoutCode(message) }];
-  return errors
-    .slice(0, 100)
-    .map((documentError) => ({
-      line: documentError.line,
-      column: documentError.column,
-      message: documentError.message,
-    }));
+  return errors.slice(0, 100).map((documentError) => ({
+    line: documentError.line,
+    column: documentError.column,
+    message: documentError.message,
+  }));
 }
 
 async function readFiles(input: Files, { variable, terminal }: CommandRuntime): Promise<readonly ResourceSource[]> {
   const [{ readResourceFiles }, { findYamlWarnings }] = await Promise.all([
     import('./api/resource-files.js'),
-    import('../../config/doubtful-texts.js'),
+    import('../../config/yaml-warnings.js'),
   ]);
   const sources = await readResourceFiles(input.files, variable('SCALEBUS_CODE_KEY'));
   for (const warning of sources.flatMap(findYamlWarnings)) terminal.note(warning);

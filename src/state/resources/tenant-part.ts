@@ -5,7 +5,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { auditOf } from '../../host/node-audit.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { registry } from '../registry/feature.js';
-import { tokensPath } from './api/token-folder.js';
+import { tokensPath } from './api/tokens-path.js';
 import { ledgerOf } from './tenants/usage-ledger.js';
 
 /**

@@ -1,7 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
-import { WarningLog } from '../../base/fault-log.js';
+import { WarningLog } from '../../base/warning-log.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { KeyChoice } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';

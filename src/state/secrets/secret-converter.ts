@@ -3,7 +3,7 @@ import { errorText, withoutCode } from '../../base/errors.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { every } from '../../base/time/every.js';
 import { clockTable } from '../../host/clock-watch.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { joinTable } from '../../host/join-marks.js';

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { sleep } from '../../base/time/waiting.js';
-import type { NodeHealth } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/node-health.js';
 import type { Registry } from '../registry/api.js';
 import type { BacklogBatch, BacklogEvent, BacklogStreams } from './api.js';
 import { backlogToSinkId, sinkIdToBacklog } from './api/backlog-names.js';

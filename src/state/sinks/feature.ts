@@ -1,9 +1,9 @@
-import { replicationOptionOf } from '../../host/copies.js';
+import { replicationOptionOf } from '../../host/replication-factor.js';
 import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { replicationCapability } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
-import { detectMissingReplication } from './api/missing-option.js';
+import { detectMissingReplication } from './api/missing-replication.js';
 
 /**
  * Delivers events that need an acknowledgement to the streams, bridges and rules that select them. It runs on a node

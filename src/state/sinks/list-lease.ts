@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { Listeners } from '../../base/listeners.js';
 import { nextOnGrid } from '../../base/time/grid.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { outageMs } from '../../host/readiness.js';
 import { sinkId } from './sink-entry.js';

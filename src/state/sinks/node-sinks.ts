@@ -49,8 +49,8 @@ import { onGrid } from '../../base/time/grid.js';
 import { sleep } from '../../base/time/waiting.js';
 import type { PublishOptions } from '../../cluster/bus/api.js';
 import { byTag, findMissingCapability } from '../../host/capabilities.js';
-import { healthOf } from '../../host/concerns.js';
-import { replicationOptionOf } from '../../host/copies.js';
+import { healthOf } from '../../host/node-health.js';
+import { replicationOptionOf } from '../../host/replication-factor.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { addReadinessCheck } from '../../host/readiness.js';
@@ -73,14 +73,14 @@ import type {
   Sinks,
   TopicMemo,
 } from './api.js';
-import { explainStuckSink, findAwaitedWarning } from './awaited-concern.js';
+import { explainStuckSink, findAwaitedWarning } from './sink-warnings.js';
 import { Backlogs } from './backlogs.js';
 import { EventIds } from './event-ids.js';
 import { ListLease } from './list-lease.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, type SinkEntry, sinkId } from './sink-entry.js';
 import { leaseMs, SinkList } from './sink-list.js';
-import { SinkListStore } from './sink-memory.js';
+import { SinkListStore } from './sink-list-store.js';
 import { SinkPublisher } from './sink-publisher.js';
 import type { StuckDiagnosis } from './sink-queue.js';
 import { SinkReceiver } from './sink-receiver.js';

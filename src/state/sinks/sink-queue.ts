@@ -6,7 +6,7 @@ import { isBadMessage } from '../../base/failures.js';
 import { findTenant } from '../../base/tenant-names.js';
 import { onGrid } from '../../base/time/grid.js';
 import { tenantWaitingMax } from '../../cluster/access/tenant-waiting.js';
-import type { NodeHealth } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/node-health.js';
 import type { SinkEvent, DeliveryCallbacks, StreamDelivery } from './api.js';
 
 /** Called once when a delivery ends. Without an error, the sink has the event or has been removed. */

@@ -5,7 +5,7 @@ import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/ten
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { CallOptions } from '../../cluster/rpc/service-types.js';
-import { healthOf } from '../../host/concerns.js';
+import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { BacklogEvent, SinkEvent, ServedStreams, DeliveryCallbacks } from './api.js';
 import { type Backlogs, failAll } from './backlogs.js';

@@ -4,7 +4,7 @@ import { type Partition, partitionName, partitionsMax } from '../../base/partiti
 import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
-import { partitionOf, resolveReplication, syncOf } from './keeping.js';
+import { partitionOf, resolveReplication, syncOf } from './replication-settings.js';
 import { streamFields, streamName, type StreamSettings } from './options.js';
 
 /** Throws `invalid-options` unless `name` is a valid name of a stream or a consumer. */

@@ -1,4 +1,4 @@
-import { createLazyMethods } from '../../host/call-later.js';
+import { createLazyMethods } from '../../host/lazy-methods.js';
 import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { placement } from '../placement/feature.js';

@@ -3,7 +3,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
 import { onGrid } from '../../base/time/grid.js';
 import type { Claim, Sinks } from '../sinks/api.js';
-import { partitionOf } from './keeping.js';
+import { partitionOf } from './replication-settings.js';
 import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 
 const pollIntervalMs = 1000;

@@ -23,11 +23,11 @@ import {
 import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
 import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
 import { textOf } from './definition.js';
-import { BeatJoin } from './copies/beat-join.js';
-import { partitionOf, syncOf, toPublicDefinition } from './keeping.js';
+import { BeatJoin } from './replication/beat-join.js';
+import { partitionOf, syncOf, toPublicDefinition } from './replication-settings.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
-import { type LogGeneration, LogGenerations } from './lives/log-lives.js';
+import { type LogGeneration, LogGenerations } from './generations/log-generations.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';

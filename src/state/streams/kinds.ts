@@ -25,7 +25,7 @@ import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClust
 import { DeclaredStreams } from './declared-streams.js';
 import { findRetentionLoss } from './api/retention-loss.js';
 import type { StreamDefinition } from './api.js';
-import { toPublicDefinition } from './keeping.js';
+import { toPublicDefinition } from './replication-settings.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.js';
 import { retryPauseMs } from '../../base/time/retry.js';
 import type { StreamDefinition } from './api.js';
 import { checkSameDefinition } from './definition.js';
-import { findGenerationFork } from './lives/log-lives.js';
+import { findGenerationFork } from './generations/log-generations.js';
 import type { LocalStreams } from './local-streams.js';
 import { outranks, type StreamDirectory, type StreamPlace } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { createSerializer } from '../../base/time/serializer.js';
-import type { ReplicationFactor } from '../../host/copies.js';
+import type { ReplicationFactor } from '../../host/replication-factor.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
@@ -20,7 +20,7 @@ import {
   partitionOf,
   resolveReplication,
   withoutReplication,
-} from './keeping.js';
+} from './replication-settings.js';
 import { ClosedStreams } from './opening/closed-streams.js';
 import { LostDefinitions } from './opening/lost-definitions.js';
 import { openStream } from './opening/open-stream.js';

@@ -21,16 +21,16 @@ import type {
   StreamOpenOptions,
   Streams,
 } from './api.js';
-import { ExclusiveTurns } from './consumers/alone-turns.js';
-import { isDiskError } from './copies/disk-trouble.js';
+import { ExclusiveTurns } from './consumers/exclusive-turns.js';
+import { isDiskError } from './replication/disk-monitor.js';
 import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { AppendQueue, type StoreBatch } from './append-queue.js';
 import { createBacklogStreams } from './backlog-streams.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
-import { SinkAppender } from './kept-appends.js';
+import { SinkAppender } from './sink-appender.js';
 import type { LocalStreams } from './local-streams.js';
-import type { ReplicatedScheduler } from './copied-scheduler.js';
+import type { ReplicatedScheduler } from './replicated-scheduler.js';
 import { LeaderConflicts } from './leader-conflicts.js';
 import {
   hasSameReplication,
@@ -39,7 +39,7 @@ import {
   resolveReplication,
   toPublicDefinition,
   withoutReplication,
-} from './keeping.js';
+} from './replication-settings.js';
 import { listDifferingFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
 import { ReadingCapacity } from './reading/reading-capacity.js';

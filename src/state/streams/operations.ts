@@ -2,7 +2,7 @@ import { ClusterError, readField } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
 import { normalizeTopic } from '../../base/topic.js';
-import { follow } from '../../host/operations/ask-nodes.js';
+import { follow } from '../../host/operations/call-nodes.js';
 import {
   boolean,
   converted,

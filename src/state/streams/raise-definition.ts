@@ -1,7 +1,7 @@
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
 import { readDefinition, textOf } from './definition.js';
-import type { StoredDefinition } from './keeping.js';
+import type { StoredDefinition } from './replication-settings.js';
 
 /**
  * Merges a definition into that of an existing stream, as `define` does. The result records and retains whatever either

@@ -1,4 +1,4 @@
-import type { NodeHealth } from '../../host/concerns.js';
+import type { NodeHealth } from '../../host/node-health.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import { logName } from './definition.js';
 

@@ -5,7 +5,7 @@ import type { Logger } from '../../base/logger.js';
 import { TimerQueue } from '../../base/time/timer-queue.js';
 import { dueNowMs } from '../../base/time/cautious-time.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
-import { RetryingTable } from './patient-table.js';
+import { RetryingTable } from './retrying-table.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Codec } from '../../io/codec/api.js';

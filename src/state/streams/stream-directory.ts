@@ -4,12 +4,12 @@ import type { NodeId } from '../../base/ids.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { partitionName, partitionsMax } from '../../base/partition.js';
-import type { ReplicationOption } from '../../host/copies.js';
+import type { ReplicationOption } from '../../host/replication-factor.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
-import { type StoredPartition, partitionOf, toLegacyDefinition } from './keeping.js';
-import type { RetryingTable } from './patient-table.js';
+import { type StoredPartition, partitionOf, toLegacyDefinition } from './replication-settings.js';
+import type { RetryingTable } from './retrying-table.js';
 
 /** The store in which a node remembers the last known leader of each stream. */
 type PlaceStore = Pick<RetryingTable, 'get' | 'put' | 'delete' | 'entries'>;

@@ -4,7 +4,7 @@ import type { NewRecord } from './machine/packed-records.js';
 import type { Chunk } from './machine/chunk.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ConsumerSettings } from './consumers/consumer-options.js';
-import type { LogGeneration } from './lives/log-lives.js';
+import type { LogGeneration } from './generations/log-generations.js';
 import type { StartPoint } from './reading/start-point.js';
 
 export type { NewRecord };

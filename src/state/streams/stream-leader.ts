@@ -7,8 +7,8 @@ import { readRecordHead, type RecordHead, writeRecordHead } from './machine/reco
 import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition, StreamRetention } from './api.js';
 import { retentionOf } from './definition.js';
-import { syncOf } from './keeping.js';
-import type { LogGenerations } from './lives/log-lives.js';
+import { syncOf } from './replication-settings.js';
+import type { LogGenerations } from './generations/log-generations.js';
 import type { ReplicatedStorage } from './stream-context.js';
 import type { AppendResult } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';

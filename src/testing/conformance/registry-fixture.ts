@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { sleep } from '../../base/time/waiting.js';
 import { RegistryClient } from '../../state/registry/client/registry-client.js';
-import { retryUntilAborted } from '../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../state/registry/client/retry-until-aborted.js';
 import type { RegistryBackend, RegistryProvider } from '../../state/registry/api/registry-backend.js';
 import { testClientOptions } from '../registry-test-client.js';
 

@@ -3,7 +3,7 @@ import { call, defineService } from '../../cluster/rpc/contract.js';
 import { mayHaveRun } from '../../base/errors.js';
 import { checkRpcBounds } from './rpc-bounds.js';
 import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js';
-import { sample, SampleServer } from './rpc-served.js';
+import { sample, SampleServer } from './rpc-sample-server.js';
 import { describeCases, type TestRunner } from './suite.js';
 
 /** Tests that calls work over an implementation of `Links`. */

@@ -7,7 +7,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import type { RuleServices } from '../../../src/features/rules/api/rule-services.js';
 import { toTenantServices } from '../../../src/features/rules/cluster/tenant-rules.js';
-import { OutputTracker } from '../../../src/features/rules/kept-outputs.js';
+import { OutputTracker } from '../../../src/features/rules/output-tracker.js';
 import {
   ruleRequestsMin,
   serverRequestsMax,

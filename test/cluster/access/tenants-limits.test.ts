@@ -5,7 +5,7 @@ import { readField } from '../../../src/base/errors.js';
 import { toLoginName } from '../../../src/base/tenant-names.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { Plant } from '../../state/resources/plant.js';

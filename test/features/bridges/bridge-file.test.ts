@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import { readBridge } from '../../../src/features/bridges/file/read-bridge.js';
-import { builtInConnectors } from '../../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';

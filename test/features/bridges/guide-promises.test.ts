@@ -9,7 +9,7 @@ import { readNamedBlock } from '../../docs/snippets.js';
 import { settleLoading } from '../../settle-loading.js';
 import { runRuleText } from '../rules/cluster-rules.js';
 import { BridgeLab } from './bridge-lab.js';
-import { EndRig } from './ends/end-rig.js';
+import { EndRig } from './connectors/connector-rig.js';
 
 describe('a bridge, as its guide says', () => {
   it('sends only the hot boilers of the example, and receives its commands', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { parse } from 'yaml';
 import { must } from '../../../src/base/assert.js';
-import { builtInConnectors } from '../../../src/features/bridges/bridge-ends.js';
+import { builtInConnectors } from '../../../src/features/bridges/built-in-connectors.js';
 import { type BridgeFile, readBridge } from '../../../src/features/bridges/file/read-bridge.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
 import { Simulator } from '../../../src/testing/simulator.js';

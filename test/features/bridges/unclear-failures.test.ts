@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import type { BridgeEnd, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { BridgeLab } from './bridge-lab.js';
 
 type Judge = (message: BridgeMessage, host: string) => boolean;

@@ -8,7 +8,7 @@ import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
 import { type LogFields, silentLogger } from '../../../src/base/logger.js';
 import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
-import { NodeHealth } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/node-health.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SinglePlacement } from '../../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';

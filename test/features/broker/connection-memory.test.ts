@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { BrokerSessions } from '../../../src/features/broker/broker-sessions.js';
 import { RetainedSender } from '../../../src/features/broker/retained-sender.js';
-import { UnauthenticatedLimit } from '../../../src/io/transport/stranger-limit.js';
+import { UnauthenticatedLimit } from '../../../src/io/transport/unauthenticated-limit.js';
 import { collectGarbage } from '../../collect-garbage.js';
 import { BrokerFixture, message, subscribed } from './broker-fixture.js';
 

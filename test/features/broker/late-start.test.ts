@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { withReplication } from '../../../src/testing/sim-cluster.js';
 
 describe('a broker with replication that admits no client yet', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { HistoryNotes } from '../../../src/features/devices/api/history-notes.js';
-import { NodeHealth } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/node-health.js';
 import { DataKeys } from '../../../src/host/data-keys.js';
 import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';

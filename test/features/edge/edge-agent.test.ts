@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { SeededRandom } from '../../../src/base/random.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
-import { NodeHealth } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/node-health.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { EdgePair } from './edge-pair.js';
 
 const sources = [{ edge: '*', stream: 'kept' }];

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { streamContract } from '../../../src/state/streams/stream-contract.js';
 import { EdgePair } from './edge-pair.js';

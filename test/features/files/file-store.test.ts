@@ -6,7 +6,7 @@ import type { FileInfo, Files } from '../../../src/features/files/api.js';
 import { filesRef } from '../../../src/features/files/files-ref.js';
 import { partBytes, wires } from '../../../src/features/files/wires.js';
 import { hostOf } from '../../../src/host/host-of.js';
-import { callWire } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/call-nodes.js';
 import type { NodeOptions } from '../../../src/index.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.js';

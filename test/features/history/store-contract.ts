@@ -12,7 +12,7 @@ import type {
 } from '../../../src/features/history/history-store.js';
 import { HistoryIntake } from '../../../src/features/history/intake/history-intake.js';
 import type { Summary } from '../../../src/features/history/machine/summary.js';
-import { askStore } from './ask-store.js';
+import { askStore } from './query-store.js';
 import { calculateRange, drawMeter, listDueNotes, type Sample } from './meter-samples.js';
 import { entryToKey, NaiveStore } from './naive-store.js';
 

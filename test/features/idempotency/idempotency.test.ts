@@ -4,7 +4,7 @@ import { idempotencyCapability } from '../../../src/cluster/rpc/idempotency-key.
 import { silentLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { type Attempt, Bucket } from '../../../src/features/idempotency/machine/bucket.js';
-import { toCanonicalString } from '../../../src/features/idempotency/value-to-text.js';
+import { toCanonicalString } from '../../../src/features/idempotency/canonical-string.js';
 import {
   cacheCalls,
   call,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
-import { healthOf, mergeWeakPoints } from '../../../src/host/concerns.js';
+import { healthOf, mergeWeakPoints } from '../../../src/host/node-health.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
 import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

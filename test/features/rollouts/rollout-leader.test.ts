@@ -5,7 +5,7 @@ import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
 import { extend } from '../../../src/features/rollouts/firmware-service.js';
 import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
 import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { takeRows } from '../../../src/host/operations/paging.js';
 import { FakeClient } from '../devices/fake-client.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { ThingModel } from '../../../src/features/devices/api/product.js';
 import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { outputsOf } from './trial-fixture.js';
+import { outputsOf } from './dry-run-fixture.js';
 
 const room: ThingModel = {
   properties: {

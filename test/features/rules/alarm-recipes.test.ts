@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import type { DeviceState } from '../../../src/features/devices/api/device.js';
 import { stateTopic } from '../../../src/features/devices/directory/device-name.js';
 import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { LocalRule } from './state/local-rule.js';
-import { outputsOf } from './trial-fixture.js';
+import { outputsOf } from './dry-run-fixture.js';
 
 const page = 'docs/guide/alarms.md';
 const minuteMs = 60_000;

@@ -1,5 +1,5 @@
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { combineRuleFileErrors } from '../../../src/features/rules/rule-fault.js';
+import { combineRuleFileErrors } from '../../../src/features/rules/rule-file-error.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import { type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import type { RuleSteps } from '../../../src/features/rules/api.js';

@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/base/text.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { runBlock } from '../../docs/run-block.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { runRuleText } from './cluster-rules.js';
 import { head, LocalRule } from './state/local-rule.js';
-import { outputsOf } from './trial-fixture.js';
+import { outputsOf } from './dry-run-fixture.js';
 
 const alarms = 'docs/guide/alarms.md';
 const minuteMs = 60_000;

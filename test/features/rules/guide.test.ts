@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 

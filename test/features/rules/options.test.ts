@@ -7,7 +7,7 @@ import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js'
 import { documentKinds } from '../../../src/features/rules/kinds.js';
 import { ruleFields, stepFields } from '../../../src/features/rules/options.js';
 import { compileRules, type RuleSource } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
 import type { CompiledRule } from '../../../src/features/rules/rule-reader.js';
 import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
 import type { ResourceDocument } from '../../../src/host/resource-kind.js';

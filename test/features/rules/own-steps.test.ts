@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import type { RuleExtensions } from '../../../src/features/rules/api.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

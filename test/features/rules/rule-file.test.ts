@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { ClusterError } from '../../../src/base/errors.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
-import { combineRuleFileErrors, formatRuleFileError } from '../../../src/features/rules/rule-fault.js';
+import { combineRuleFileErrors, formatRuleFileError } from '../../../src/features/rules/rule-file-error.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const good = 'name: r\nfrom: /a/{x}\nto: /b\n';

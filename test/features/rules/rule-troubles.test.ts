@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { RuleMonitor } from '../../../src/features/rules/rule-monitor.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { commitToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { TenantSite } from '../../cluster/access/tenant-site.js';

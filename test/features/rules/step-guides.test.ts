@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/base/text.js';
 import type { DryRunEvent } from '../../../src/features/rules/rule-view.js';
-import { readDryRunDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import { readDryRunDevices } from '../../../src/features/rules/dry-run/dry-run-devices.js';
 import { findAllBlocks, readNamedBlock } from '../../docs/snippets.js';
-import { outputsOf } from './trial-fixture.js';
+import { outputsOf } from './dry-run-fixture.js';
 
 const report = (device: string, properties: object): DryRunEvent => ({
   topic: `/device/${device}/message/property/report`,

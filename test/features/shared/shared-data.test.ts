@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { readFileSync } from 'node:fs';
 import type { Observable } from 'rxjs';
 import { must } from '../../../src/base/assert.js';

@@ -11,14 +11,14 @@ import { eventually } from '../process-fixture.js';
 import { browserWay, consoleWay, edgeWay } from './account-ways.js';
 import { certificateWay, gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
-import { addressesByRight, methodsByAccount, methodsWithoutRelay, openAddresses } from './operation-rights.js';
+import { addressesByRight, methodsByAccount, methodsWithoutRelay, openAddresses } from './operation-permissions.js';
 import { commandWay, tokenWay } from './token-ways.js';
 import { oidcWays } from './oidc-ways.js';
 import { rsocketWay } from './rsocket-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/node/logins/caller.js';
-import { sessionHandlers } from '../../../src/console/access/session-answers.js';
+import { sessionHandlers } from '../../../src/console/access/session-handlers.js';
 import { readField } from '../../../src/base/errors.js';
 
 const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Record<string, T> =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { DayColumns } from '../../../src/console/fleet/fleet-day.js';
 import type { FleetFigures } from '../../../src/console/fleet/fleet-figures.js';
 import { createMqttBroker } from '../../../src/index.js';

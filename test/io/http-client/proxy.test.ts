@@ -13,7 +13,7 @@ import { bridgeResource } from '../../../src/features/bridges/options.js';
 import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.js';
 import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { EndRig, readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
+import { EndRig, readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.js';
 
 describe('the choice of a proxy', () => {
   const variables = { NODE_USE_ENV_PROXY: '1', HTTP_PROXY: 'plain:3128', https_proxy: 'https://secure' };

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
 import type { OpenFile } from '../../../src/io/storage/files.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';

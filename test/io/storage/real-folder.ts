@@ -7,7 +7,7 @@ import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
 import type { Waiter } from '../../../src/testing/conformance/suite.js';
 
 /** A new folder on the disk; the caller removes it. */

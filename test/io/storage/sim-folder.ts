@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import type { Clock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
 import { SimDisk } from '../../../src/testing/sim-disk.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';

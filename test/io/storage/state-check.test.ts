@@ -4,7 +4,7 @@ import { must } from '../../../src/base/assert.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../src/io/storage/data-directory.js';
 import type { SimFile } from '../../../src/testing/sim-file.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { emptyBytes } from '../../../src/base/bytes.js';
-import { fetchStatus } from '../../../src/state/registry/embedded/ask-status.js';
+import { fetchStatus } from '../../../src/state/registry/embedded/fetch-status.js';
 import type { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { createGuest } from '../../state/registry/embedded/voter-cluster.js';
 

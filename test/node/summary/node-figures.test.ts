@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Clock, toMonotonicMs } from '../../../src/base/clock.js';
-import { callWire } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/call-nodes.js';
 import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { freePort } from '../../../bench/harness/ports.js';
 import type { StoreServer } from '../../../bench/harness/store-servers.js';
 import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.js';
-import { EndRig } from '../../features/bridges/ends/end-rig.js';
+import { EndRig } from '../../features/bridges/connectors/connector-rig.js';
 import { eventually } from '../../integration/process-fixture.js';
 import { clickHouse, startClickHouse, startInflux } from './http-databases.js';
 import { skipBecause, skipWithout } from '../needs.js';

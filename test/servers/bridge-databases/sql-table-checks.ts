@@ -1,7 +1,7 @@
 /** What a bridge does with the tables of a real database. */
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type EndRig, guideFile, guideTable, startMs } from '../../features/bridges/ends/end-rig.js';
+import { type EndRig, guideFile, guideTable, startMs } from '../../features/bridges/connectors/connector-rig.js';
 import { eventually } from '../../integration/process-fixture.js';
 import type { SqlServer } from './sql-server.js';
 

@@ -1,5 +1,5 @@
 import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.js';
-import { EndRig } from '../../features/bridges/ends/end-rig.js';
+import { EndRig } from '../../features/bridges/connectors/connector-rig.js';
 import { SqlServer, type SqlSession } from './sql-server.js';
 import { checkMysqlTables, checkPostgresqlTables, checkTables } from './sql-table-checks.js';
 

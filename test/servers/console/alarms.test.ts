@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import type { Locator } from 'playwright-core';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { gapsToNotes } from '../../../src/features/history/embedded/machine/gap-notes.js';
-import type { PastResult } from '../../../src/features/rules/trial/past-answers.js';
+import type { PastResult } from '../../../src/features/rules/dry-run/past-results.js';
 import type { ClusterNode } from '../../../src/index.js';
 import { type Client, Consoles, key } from '../../integration/console/console-fixture.js';
 import { eventually } from '../../integration/process-fixture.js';

@@ -8,7 +8,7 @@ import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/jav
 import type { LineProcess } from '../../../bench/harness/line-process.js';
 import { freePort } from '../../../bench/harness/ports.js';
 import { sendSignal } from '../../../bench/harness/signals.js';
-import { readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
+import { readTls, tlsFiles } from '../../features/bridges/connectors/connector-rig.js';
 
 /** A message as Apache's decoder reads it from the store. */
 export interface StoredMessage {

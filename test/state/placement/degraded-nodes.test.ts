@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
 import { withReplication } from '../../../src/testing/sim-cluster.js';

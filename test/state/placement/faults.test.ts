@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../src/base/text.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
 import { type PlacedNodes, startPlaced } from './placed-nodes.js';

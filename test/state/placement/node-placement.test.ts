@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { PlacedNodes } from './placed-nodes.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { every } from '../../../src/base/time/every.js';
-import { claimToJson } from '../../../src/state/placement/claim-text.js';
+import { claimToJson } from '../../../src/state/placement/claim-json.js';
 import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
 import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { textToBytes } from '../../../src/base/text.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { metricsToText } from '../../../src/io/metrics/metrics-text.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
-import { findLostSlots } from '../../../src/state/placement/api/given-up-slots.js';
+import { findLostSlots } from '../../../src/state/placement/api/lost-slots.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { Takeovers } from '../../../src/state/placement/machine/takeovers.js';
-import { claimToJson, jsonToClaim } from '../../../src/state/placement/claim-text.js';
+import { claimToJson, jsonToClaim } from '../../../src/state/placement/claim-json.js';
 import { SlotCalls } from '../../../src/state/placement/slot-calls.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/sim-target.js';
-import { callWire } from '../../../src/host/operations/ask-nodes.js';
+import { callWire } from '../../../src/host/operations/call-nodes.js';
 import type { ConnectionTest } from '../../../src/host/resource-kind.js';
 import { test } from '../../../src/state/resources/api/resource-changes.js';
 import { Plant } from './plant.js';

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../src/base/logger.js';
 import { textToBytes } from '../../../src/base/text.js';
 import { deviceRevocationsOf } from '../../../src/features/devices/api/directory.js';
 import { openEntry, sealEntry } from '../../../src/features/devices/directory/sealed-secrets.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { departedGraceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';

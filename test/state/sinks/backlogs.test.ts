@@ -6,7 +6,7 @@ import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { mergeLags } from '../../../src/host/lag.js';
 import { lagsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import type { KeepOutcome, SinkEvent } from '../../../src/state/sinks/api.js';

@@ -3,7 +3,7 @@ import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
 import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { yamlToRules } from '../../../src/testing/scenarios/rules/sim-rules.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import type { KeepOptions } from '../../../src/state/sinks/api.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { reportsScenario } from '../../../src/testing/scenarios/sinks/reports-scenario.js';

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-option.js';
+import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-replication.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { readinessOf } from '../../../src/host/readiness.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { createGateway } from '../../../src/features/devices/api/gateway.js';
 import { settleLoading } from '../../settle-loading.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { readField } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 

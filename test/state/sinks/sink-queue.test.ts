@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { tenantWaitingMax } from '../../../src/cluster/access/tenant-waiting.js';
-import { NodeHealth } from '../../../src/host/concerns.js';
+import { NodeHealth } from '../../../src/host/node-health.js';
 import { Delivery, SinkQueue, type SinkQueueDeps, type TenantScheduling } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { FollowerChoice } from '../../../src/state/streams/copies/copy-choice.js';
-import type { ReplicaStatus } from '../../../src/state/streams/copies/copy-peer.js';
-import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
-import { OtherReplicas } from '../../../src/state/streams/copies/other-replicas.js';
+import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.js';
+import type { ReplicaStatus } from '../../../src/state/streams/replication/replication-peer.js';
+import type { HeldRow } from '../../../src/state/streams/replication/held-stream.js';
+import { OtherReplicas } from '../../../src/state/streams/replication/other-replicas.js';
 import { type Candidate, isBetterLeader } from '../../../src/state/streams/machine/term-history.js';
 
 const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];

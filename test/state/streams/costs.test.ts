@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
-import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
+import { joinMs } from '../../../src/state/streams/replication/beat-join.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 

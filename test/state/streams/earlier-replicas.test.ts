@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { ReplicatedStreams } from '../../../src/state/streams/copies/copied-streams.js';
+import { ReplicatedStreams } from '../../../src/state/streams/replication/replicated-streams.js';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
 import { ReplicaCluster } from './replica-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { ClusterError, readField } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

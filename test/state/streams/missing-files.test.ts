@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { ReplicaCluster } from './replica-cluster.js';

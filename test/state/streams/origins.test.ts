@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
-import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { Origins } from '../../../src/state/streams/origins.js';

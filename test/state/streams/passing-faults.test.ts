@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError, mayHaveRun } from '../../../src/base/errors.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { EventStream, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { healthyDisk } from '../../../src/testing/sim-disk.js';
 import { SimFile } from '../../../src/testing/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';

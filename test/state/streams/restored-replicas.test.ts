@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { healthOf } from '../../../src/host/concerns.js';
-import { StreamReplica } from '../../../src/state/streams/copies/stream-replica.js';
+import { healthOf } from '../../../src/host/node-health.js';
+import { StreamReplica } from '../../../src/state/streams/replication/stream-replica.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c', 'd', 'e'];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { FollowerChoice } from '../../../src/state/streams/copies/copy-choice.js';
+import { FollowerChoice } from '../../../src/state/streams/replication/follower-choice.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 describe('the leader of a stream that has all its followers', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
 import type { LogFields } from '../../../src/base/logger.js';
-import type { ReplicationParts } from '../../../src/state/streams/copies/copy-context.js';
-import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
-import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';
+import type { ReplicationParts } from '../../../src/state/streams/replication/replication-context.js';
+import type { HeldRow } from '../../../src/state/streams/replication/held-stream.js';
+import { StrictEntry } from '../../../src/state/streams/replication/strict-entry.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 const replicas = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Pending } from '../../../src/base/pending.js';
-import { healthOf } from '../../../src/host/concerns.js';
+import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
 import type { Log } from '../../../src/io/storage/log.js';
-import type { DataDirectory } from '../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
 import { LogSource } from '../../../src/state/streams/reading/log-source.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.js';

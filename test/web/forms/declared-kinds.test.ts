@@ -6,7 +6,7 @@ import { type Field, formOf, isData } from '../../../src/config/field.js';
 import { declaredKinds } from '../../../web/forms/declared-kinds.js';
 import { findInputKind, type FormSchema, itemOf, linkParts } from '../../../web/forms/form-schema.js';
 import { chooseVariant, findKey } from '../../../web/forms/form-values.js';
-import { sortKinds, describeKind } from '../../../web/views/resources/kind-texts.js';
+import { sortKinds, describeKind } from '../../../web/views/resources/kind-descriptions.js';
 
 const parts = linkParts(declaredKinds.parts);
 

@@ -13,7 +13,7 @@ import {
 } from '../../../web/forms/form-values.js';
 import { completeYaml } from '../../../web/forms/yaml-completion.js';
 import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.js';
-import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-places.js';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-positions.js';
 import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
 
 const parts = linkParts(declaredKinds.parts);

@@ -4,7 +4,7 @@ import { fieldOf } from '../../forms/form-values.js';
 import { Notice } from '../../ui/basics.js';
 import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
 import { type KindRow, KindTable } from './kind-table.js';
-import { listToText, permissionsToText } from './rights-text.js';
+import { listToText, permissionsToText } from './permissions-text.js';
 
 const noLoginWarning =
   'This console asks for no login. With the first account it does, so let that account manage all areas.';

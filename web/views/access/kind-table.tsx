@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
-import { linkTo, parameter, viewName } from '../../data/place.js';
+import { linkTo, parameter, viewName } from '../../data/routing.js';
 import { Card, Link, NextStep, Show } from '../../ui/basics.js';
 import { type Column, Pages, Table } from '../../ui/table.js';
 import { findValue, splitId } from '../resources/resource-form.js';

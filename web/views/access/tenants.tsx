@@ -2,12 +2,12 @@ import type { VNode } from 'preact';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { fieldOf, isFields, valueToText } from '../../forms/form-values.js';
 import { Badge, Link, NextStep } from '../../ui/basics.js';
 import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
 import { KindTable } from './kind-table.js';
-import { listToText } from './rights-text.js';
+import { listToText } from './permissions-text.js';
 import { Usage } from './usage.js';
 
 function quotasToText(quotas: unknown): string {

@@ -5,14 +5,14 @@ import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { timeToText } from '../../data/format.js';
-import { parameter } from '../../data/place.js';
+import { parameter } from '../../data/routing.js';
 import { isFields, withValue } from '../../forms/form-values.js';
 import { useDeclaredKinds } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { Card, Code, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Action, Dialog, type FormValues, useWork } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
-import { permissionsToText } from './rights-text.js';
+import { permissionsToText } from './permissions-text.js';
 
 const pageRows = 50;
 const lifetimeDays = [1, 7, 30, 90, 366];

@@ -5,7 +5,7 @@ import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { bytesToText, numberToText } from '../../data/format.js';
-import { parameter } from '../../data/place.js';
+import { parameter } from '../../data/routing.js';
 import { saveFile } from '../../data/save-file.js';
 import { Bar, Card, Missing, Show } from '../../ui/basics.js';
 import { Filter } from '../../ui/forms.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { post, refresh } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
@@ -8,7 +8,7 @@ import { Badge, Notice, Text } from '../../ui/basics.js';
 import { Action, type FormValues } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { runOnEach } from '../devices/run-on-each.js';
-import { compareUrgency, findDevice, useLabels, useModels } from './alarm-facts.js';
+import { compareUrgency, findDevice, useLabels, useModels } from './alarm-info.js';
 import { AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 import { MuteAlarm } from './mutes.js';
 

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import {
   addsToReason,
@@ -9,10 +9,10 @@ import {
 } from '../../../src/features/rules/api/alarm-value.js';
 import { hasFields } from '../../../src/base/value-paths.js';
 import { toVisible } from '../../data/format.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Link, Text, Value } from '../../ui/basics.js';
 import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.js';
-import type { DeviceCaption } from './alarm-facts.js';
+import type { DeviceCaption } from './alarm-info.js';
 
 /** Filter of an alarm list. An empty field matches all alarms. */
 export interface AlarmFilter {

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { numberToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { linkTo, linkWith, parameter } from '../../data/routing.js';
 import { Card, NextStep, Show } from '../../ui/basics.js';
 import { type FieldProps, Filter } from '../../ui/forms.js';
 import { Pages } from '../../ui/table.js';

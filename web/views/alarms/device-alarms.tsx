@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
 import type { Loaded } from '../../data/api.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Card, Show } from '../../ui/basics.js';
 import { ActiveAlarms } from './active-alarms.js';
 

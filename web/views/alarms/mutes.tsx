@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import { durationToText, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Badge, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
 import { HistoryNotes } from '../history/history-notes.js';
@@ -12,7 +12,7 @@ import { NoHistory } from '../history/no-history.js';
 import { RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
 import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
-import { useLabels, useModels } from './alarm-facts.js';
+import { useLabels, useModels } from './alarm-info.js';
 import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 
 const defaultRange = '24h';

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Badge, Card, Link, Losses, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';

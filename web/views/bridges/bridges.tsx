@@ -4,7 +4,7 @@ import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { numberToText, sumOf } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Badge, Card, Code, Figures, Losses, NextStep, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';

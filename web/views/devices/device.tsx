@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';
 import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
@@ -8,13 +8,13 @@ import { nameToRef } from '../../../src/features/devices/directory/device-name.j
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { linkTo, linkWith, parameter } from '../../data/routing.js';
 import { canRead } from '../../data/session.js';
 import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
-import { compareUrgency } from '../alarms/alarm-facts.js';
+import { compareUrgency } from '../alarms/alarm-info.js';
 import { toSite } from '../sites/site-rows.js';
 import { changeDevice, isKnownDevice } from './change-device.js';
 import { Commands } from './device-commands.js';

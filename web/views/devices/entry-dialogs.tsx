@@ -6,7 +6,7 @@ import type { ProductModel } from '../../../src/features/devices/api/product.js'
 import { refToName } from '../../../src/features/devices/directory/device-name.js';
 import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
 import { changeDevice } from './change-device.js';
 import { checkInScope, type DeviceScope } from './device-scope.js';

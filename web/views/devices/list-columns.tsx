@@ -6,11 +6,11 @@ import type { DeviceTableRow } from '../../../src/features/devices/fleet-operati
 import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
 import type { Loaded } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter, viewName } from '../../data/place.js';
+import { linkTo, linkWith, parameter, viewName } from '../../data/routing.js';
 import { Badge, Link, Text } from '../../ui/basics.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
 import type { Column } from '../../ui/table.js';
-import { compareUrgency, findDevice } from '../alarms/alarm-facts.js';
+import { compareUrgency, findDevice } from '../alarms/alarm-info.js';
 import { joinNames, splitNames } from '../history/history-series.js';
 import { findOwn, labelOf, titleOf, valueToText, valueWithUnit } from './model-values.js';
 import { Chips, StateBadge, CheckboxField, DesiredBadge } from './parts.js';

@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { refToName } from '../../../src/features/devices/directory/device-name.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { durationToText } from '../../data/format.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Card, NextStep, Show } from '../../ui/basics.js';
 import { Action, Dialog } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
-import { useActiveAlarms } from '../alarms/alarm-facts.js';
+import { useActiveAlarms } from '../alarms/alarm-info.js';
 import { AnyValueFields, findWritable, hasChoice, readAnyValue } from './command-fields.js';
 import { hasName } from './device-scope.js';
 import { listRequestedProperties, listColumns } from './list-columns.js';

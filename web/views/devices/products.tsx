@@ -4,7 +4,7 @@ import type { ProductModel } from '../../../src/features/devices/api/product.js'
 import { address } from '../../data/addresses.js';
 import { get, messageOf, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Card, Link, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
 import { Product } from './product.js';

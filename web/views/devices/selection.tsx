@@ -5,7 +5,7 @@ import { nameToRef } from '../../../src/features/devices/directory/device-name.j
 import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
 import { numberToText } from '../../data/format.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Notice } from '../../ui/basics.js';
 import { useWork } from '../../ui/forms.js';
 import { devicesMax, joinNames } from '../history/history-series.js';

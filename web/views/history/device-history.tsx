@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { HistoryCharts } from './history-charts.js';
 import { joinNames } from './history-series.js';
 

@@ -6,7 +6,7 @@ import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import { toVisible } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/place.js';
+import { linkWith, parameter } from '../../data/routing.js';
 import { useLoad } from '../../data/use-load.js';
 import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';

@@ -3,7 +3,7 @@ import { useId, useState } from 'preact/hooks';
 import { address } from '../../data/addresses.js';
 import { get } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { linkTo, linkWith, parameter } from '../../data/routing.js';
 import { useLoad } from '../../data/use-load.js';
 import { NextStep, Notice, Text } from '../../ui/basics.js';
 import { Chip, HistoryCharts } from './history-charts.js';

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { NextStep } from '../../ui/basics.js';
 
 /** Explains that there is no history, and suggests a way to add one that the session's permissions allow. */

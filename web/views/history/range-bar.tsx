@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { timeToText } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/place.js';
+import { linkWith, parameter } from '../../data/routing.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
 import {
   findLengthMs,

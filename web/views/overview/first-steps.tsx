@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { DeviceState } from '../../../src/features/devices/api.js';
 import { type Address, address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';

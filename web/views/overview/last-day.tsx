@@ -4,7 +4,7 @@ import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import { numberToText, timeToText } from '../../data/format.js';
-import { linkWith, parameter } from '../../data/place.js';
+import { linkWith, parameter } from '../../data/routing.js';
 import { Card, Show } from '../../ui/basics.js';
 import { type Column, Table } from '../../ui/table.js';
 import { countMinutes, type DayLine, findRange, findTop, indexToMs, toDayLine, toRuns } from './day-lines.js';

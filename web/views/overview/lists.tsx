@@ -1,12 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { Alarm, AlarmPage } from '../../../src/features/rules/api/rule-state.js';
 import type { Loaded } from '../../data/api.js';
 import { durationToText, numberToText, timeToText } from '../../data/format.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
 import { Table } from '../../ui/table.js';
-import { compareUrgency, findDevice, useLabels, useModels } from '../alarms/alarm-facts.js';
+import { compareUrgency, findDevice, useLabels, useModels } from '../alarms/alarm-info.js';
 import { AlarmReason, Subject } from '../alarms/alarm-parts.js';
 import type { Backlog } from './backlog-rows.js';
 

@@ -1,4 +1,4 @@
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { withQuery } from '../../data/addresses.js';
 import { canRead } from '../../data/session.js';
 

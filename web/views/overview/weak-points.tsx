@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import type { WeakPoint } from '../../../src/host/concerns.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
+import type { WeakPoint } from '../../../src/host/node-health.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import { canReadStatus } from '../../data/session.js';

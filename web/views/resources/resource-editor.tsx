@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { readLoginName } from '../../../src/base/tenant-names.js';
 import type { ResourceDifference } from '../../../src/state/resources/api.js';
 import type { DocumentError } from '../../../src/state/resources/api/open-document.js';
@@ -12,12 +12,12 @@ import { fieldOf, isBlank, isFields, listFields, valueToText, withStringsAsWritt
 import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
-import { pathToKey, mapErrorsToFields, renameInYaml } from '../../forms/yaml-places.js';
+import { pathToKey, mapErrorsToFields, renameInYaml } from '../../forms/yaml-positions.js';
 import { Card, Notice, Show, Text } from '../../ui/basics.js';
 import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
 import { ConnectionTest } from '../bridges/connection-test.js';
-import { describeKind } from './kind-texts.js';
-import { losesOwnPermission } from './own-right.js';
+import { describeKind } from './kind-descriptions.js';
+import { losesOwnPermission } from './own-permission.js';
 import { tailorSchema, withTenant } from './resource-form.js';
 
 interface ResourceEditorProps {

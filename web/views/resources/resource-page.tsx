@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
-import { linkTo, parameter, viewName } from '../../data/place.js';
+import { linkTo, parameter, viewName } from '../../data/routing.js';
 import { useDeclaredKinds } from '../../forms/kind-schemas.js';
 import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
-import { sortKinds, describeKind } from './kind-texts.js';
+import { sortKinds, describeKind } from './kind-descriptions.js';
 import { DataLosses } from '../../ui/data-losses.js';
 
 const ResourceEditor = lazy(async () => (await import('./resource-editor.js')).ResourceEditor);

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Badge, Card, Link, NextStep, Show, Text } from '../../ui/basics.js';
 import { Filter } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';

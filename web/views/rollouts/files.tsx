@@ -5,7 +5,7 @@ import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { bytesToText, numberToText, sumOf, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Card, NextStep, Notice, Show, Value } from '../../ui/basics.js';
 import { Action, Dialog, Filter } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';

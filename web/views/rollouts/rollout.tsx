@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { RolloutDeviceState, RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { numberToText, timeToText } from '../../data/format.js';
-import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { linkTo, linkWith, parameter } from '../../data/routing.js';
 import { Card, Figures, Link, Losses, Notice, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';

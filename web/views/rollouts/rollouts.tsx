@@ -4,7 +4,7 @@ import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Card, Link, Losses, NextStep, Show, Text } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
 import { Files } from './files.js';

@@ -1,10 +1,10 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';
 import { get, post, useApi } from '../../data/api.js';
 import { numberToText, sumOf, toVisible } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Card, Notice } from '../../ui/basics.js';
 import { Dialog, onSubmit, useWork } from '../../ui/forms.js';
 import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout-document.js';

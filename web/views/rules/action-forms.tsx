@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import { useComposer } from './composing.js';
+import { useComposer } from './composer-context.js';
 import { ConditionField } from './condition-field.js';
 import {
   type Choice,
@@ -15,7 +15,7 @@ import {
   toChoices,
   ValueField,
 } from './inputs.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 import { ValuesField } from './stage-forms.js';
 
 /** Props of an action's form. `of` is the field that names the action, such as `http`. */

@@ -11,10 +11,10 @@ import {
   QueueForm,
   SetForm,
 } from './action-forms.js';
-import type { ComposerState } from './composing.js';
+import type { ComposerState } from './composer-context.js';
 import { firstCondition } from './condition-field.js';
 import { capturesOf, conditionToWords, eventPatternsOf, findDeviceSource, defaultKeyOf } from './sources.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 /** Describes how the composer shows and creates one kind of action. */
 export interface ActionKind {

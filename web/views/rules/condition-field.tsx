@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { useComposer } from './composing.js';
+import { useComposer } from './composer-context.js';
 import {
   type Clause,
   comparisons,
@@ -12,7 +12,7 @@ import {
 } from './conditions.js';
 import { type Choice, Input, ReadOnlyField, LiteralInput, RemoveButton, Select } from './inputs.js';
 import type { Offers, Phase } from './sources.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 interface ConditionProps {
   readonly label: string;

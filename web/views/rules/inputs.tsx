@@ -4,10 +4,10 @@ import type { ValueModel } from '../../../src/features/devices/api/product.js';
 import { toVisible } from '../../data/format.js';
 import { Code } from '../../ui/basics.js';
 import { unitOf } from '../devices/model-values.js';
-import { useComposer } from './composing.js';
+import { useComposer } from './composer-context.js';
 import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.js';
 import type { Phase } from './sources.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 /** A value and its label. */
 export type Choice = readonly [value: string, label: string];

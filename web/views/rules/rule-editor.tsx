@@ -1,23 +1,23 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/rule-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
+import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/rule-results.js';
 import { messageOf, post } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
-import { linkTo } from '../../data/place.js';
+import { linkTo } from '../../data/routing.js';
 import { useKindSchema } from '../../forms/kind-schemas.js';
 import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
 import { Card, Code, Notice } from '../../ui/basics.js';
 import { Apply, Editor, useDraft } from '../../ui/editor.js';
 import { withTenant } from '../resources/resource-form.js';
 import { Composer } from './composer.js';
-import type { PlacedError } from './composing.js';
-import { HistoryDryRun } from './history-trial.js';
+import type { PlacedError } from './composer-context.js';
+import { HistoryDryRun } from './history-dry-run.js';
 import { type LiveTally, useLiveTally } from './live-tally.js';
 import { findMissingPrompt } from './rule-guard.js';
-import { RuleDryRun } from './rule-trial.js';
+import { RuleDryRun } from './rule-dry-run.js';
 import { sourceToPattern } from './sources.js';
-import { YamlCursor } from './spot.js';
+import { YamlCursor } from './yaml-cursor.js';
 
 interface RuleEditorProps {
   /** The rule to edit. Undefined for a new rule. */

@@ -7,7 +7,7 @@
  */
 import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
 import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.js';
-import { YamlCursor } from './spot.js';
+import { YamlCursor } from './yaml-cursor.js';
 
 /** Returns the text `after` with its guard updated for the change from `before`. */
 export function updateGuard(before: string, after: string): string {

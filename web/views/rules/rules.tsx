@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import type { RuleRow } from '../../../src/features/rules/cluster/rule-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
+import type { RuleRow } from '../../../src/features/rules/cluster/rule-results.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { numberToText, timeToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { Badge, Card, Code, Link, Losses, Missing, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';

@@ -1,5 +1,5 @@
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
-import type { PastRun } from '../../../src/features/rules/trial/past-answers.js';
+import type { PastRun } from '../../../src/features/rules/dry-run/past-results.js';
 import { durationToText } from '../../data/format.js';
 import type { Line, Lines } from '../../ui/chart-lines.js';
 import { describeProperty } from '../history/history-series.js';

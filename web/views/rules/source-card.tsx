@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useComposer } from './composing.js';
+import { useComposer } from './composer-context.js';
 import { type Choice, ExpressionField, Input, Select, TextField, StringListField } from './inputs.js';
 import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, defaultKeyOf } from './sources.js';
 import { StepCard } from './step-card.js';

@@ -2,7 +2,7 @@ import type { ProductModel, ValueModel } from '../../../src/features/devices/api
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { unitOf } from '../devices/model-values.js';
 import { comparisons, findCondition, literalToTyped } from './conditions.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 /** Labels of the kinds of device messages, keyed by topic suffix. */
 export const deviceSources = {

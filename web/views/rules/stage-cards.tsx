@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
 import { valueAt } from '../../forms/yaml-edit.js';
-import { type ComposerState, useComposer } from './composing.js';
+import { type ComposerState, useComposer } from './composer-context.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { RemoveButton } from './inputs.js';
 import { hasOwnCondition, ownCondition, setOwnCondition } from './rule-guard.js';
 import { conditionToWords, eventPatternsOf, defaultKeyOf } from './sources.js';
-import { YamlCursor, valueToLine } from './spot.js';
+import { YamlCursor, valueToLine } from './yaml-cursor.js';
 import { AlarmForm, firstAggregate, OutputForm, TotalForm, WindowForm } from './stage-forms.js';
 import { StepCard } from './step-card.js';
 import { countAction, countStage, type Sample, type StepCounts } from './step-counts.js';

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
-import { useComposer } from './composing.js';
+import { useComposer } from './composer-context.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { isNumeric } from './conditions.js';
 import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
 import { hasOwnCondition } from './rule-guard.js';
 import type { Offers } from './sources.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 const times = ['30s', '1m', '5m', '15m', '1h', '1d'];
 

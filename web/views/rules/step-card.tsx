@@ -2,8 +2,8 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { numberToText, timeToText } from '../../data/format.js';
 import { Badge, Code, Text, Value } from '../../ui/basics.js';
-import { useComposer } from './composing.js';
-import type { YamlCursor } from './spot.js';
+import { useComposer } from './composer-context.js';
+import type { YamlCursor } from './yaml-cursor.js';
 import type { Sample, StepCounts } from './step-counts.js';
 
 interface StepCardProps {

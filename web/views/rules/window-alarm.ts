@@ -1,5 +1,5 @@
 import { presenceChecksOf, conditionToText, findCondition } from './conditions.js';
-import type { YamlCursor } from './spot.js';
+import type { YamlCursor } from './yaml-cursor.js';
 
 /**
  * Adds a window to a rule. If the alarm compares a property with a limit, the window computes its average, and the

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
-import { linkWith, parameter } from '../../data/place.js';
+import { linkWith, parameter } from '../../data/routing.js';
 import { useLoad } from '../../data/use-load.js';
 import { Card, Show } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';

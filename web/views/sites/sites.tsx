@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { numberToText } from '../../data/format.js';
-import { linkTo, parameter } from '../../data/place.js';
+import { linkTo, parameter } from '../../data/routing.js';
 import { canRead } from '../../data/session.js';
 import { Badge, Card, Link, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Filter } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
-import { compareUrgency, findDevice, useActiveAlarms } from '../alarms/alarm-facts.js';
+import { compareUrgency, findDevice, useActiveAlarms } from '../alarms/alarm-info.js';
 import { Select } from '../history/history-charts.js';
 import { isOfSite, listLabelNames, type SiteDevice, type SiteRow, toSiteRows } from './site-rows.js';
 import { Site } from './site.js';

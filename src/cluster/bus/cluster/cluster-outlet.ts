@@ -2,7 +2,7 @@ import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
-import { WarningLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/warning-log.js';
 import type { NodeId } from '../../../base/ids.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { Logger } from '../../../base/logger.js';
@@ -23,7 +23,7 @@ import { type InterestKind, InterestWriter, type InterestOwner } from './interes
 import { LaneAcceptor } from './lane-acceptor.js';
 import type { OutEvent } from '../lanes/out-event.js';
 import type { OutLane } from '../lanes/out-lane.js';
-import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../answers.js';
+import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../responses.js';
 import type { EventCopy, Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
 import type { ExplainedNode } from '../explain.js';
 import type { BusLinkInfo } from '../link-info.js';

@@ -2,7 +2,7 @@ import { assert } from '../../../base/assert.js';
 import { after } from '../../../base/clock.js';
 import { silentLogger } from '../../../base/logger.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
-import type { Startable } from '../../../base/life-cycle.js';
+import type { Startable } from '../../../base/lifecycle.js';
 import { sleep, waitFor } from '../../../base/time/waiting.js';
 import type { Links } from '../../link/api.js';
 import type { Membership } from '../../membership/api.js';

@@ -29,7 +29,7 @@ import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../
 import { takePackedPart } from '../../../io/codec/packed-parts.js';
 import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
 import { noHeaders } from '../event.js';
-import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../answers.js';
+import { responseCredit, noResponses, type ResponseSink, type ResponseSource, type BusRequest } from '../responses.js';
 
 /** Sends a request to another node, and passes its responses to `sink`. */
 export function sendRemoteRequest(

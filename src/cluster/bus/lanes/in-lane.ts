@@ -2,7 +2,7 @@ import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import { groupsWonMax, topicLengthMax } from '../../../base/limits.js';
 import { findBusTenant } from '../../../base/tenant-names.js';
-import { OrderedTaskQueue } from '../../../base/time/held-works.js';
+import { OrderedTaskQueue } from '../../../base/time/ordered-task-queue.js';
 import type { Sliced, SliceQueue } from '../../../base/time/slices.js';
 import { findTopicError } from '../../../base/topic.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';

@@ -2,7 +2,7 @@ import { after, type MonotonicMs } from '../../../base/clock.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { RateLimit } from '../../../base/time/rate-limit.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import { leafBitsMax } from './member-table.js';
 import type { Digest, RecordMessage, SuspectMessage, SyncEndMessage, SyncMessage } from './messages.js';
 import type { Outbox } from './outbox.js';

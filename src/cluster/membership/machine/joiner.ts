@@ -1,7 +1,7 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { MemberGeneration } from './catalogue.js';
 import type { SwimEffects, SwimError, SwimPhase } from './swim-effects.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import { drawEpoch, hasEpochAbove } from './identity.js';
 import type { JoinMessage, KnownGeneration, WelcomeMessage } from './messages.js';
 import type { AntiEntropy, SyncPeer } from './anti-entropy.js';

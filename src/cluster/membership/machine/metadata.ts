@@ -3,7 +3,7 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { hashBytes } from '../../../base/hash.js';
 import type { SyncPeer } from './anti-entropy.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import type { MetadataMessage, MetadataRequestMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';

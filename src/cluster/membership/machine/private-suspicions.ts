@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';
 
 /**

@@ -1,7 +1,7 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { PrivateSuspicions } from './private-suspicions.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import type { PingRequestMessage, PingMessage } from './messages.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';

@@ -1,5 +1,5 @@
 import type { Member } from '../api.js';
-import type { MemberStates } from './facts.js';
+import type { MemberStates } from './member-states.js';
 import type { SwimParts } from './swim-parts.js';
 
 /** Read-only view of the SWIM state machine, for its driver. */

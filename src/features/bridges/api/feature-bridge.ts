@@ -4,20 +4,20 @@ import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { BridgeInfo } from '../api.js';
-import type { ConnectorState } from '../end-state.js';
+import type { ConnectorState } from '../connector-state.js';
 import { type BridgeFile, type BridgeSource, type ConnectorEntry, readBridge } from '../file/read-bridge.js';
 import { createFileTools } from '../file-tools.js';
 import { loadBridges } from '../load-bridges.js';
 import type { SentState } from '../part-runner.js';
 import type { BridgeServer } from './bridge.js';
 
-export type { ConnectorState, ConnectorStateOwner } from '../end-state.js';
-export { firstHost, requireOneHost } from '../ends/clients.js';
-export { clickHouseToken } from '../ends/http/clickhouse-token.js';
-export { toError, toRefusal } from '../ends/http/http-refusals.js';
-export { groupBy, type Item, Outcome, type Refusal } from '../ends/outcome.js';
-export { timescaleSql, toHypertableSql } from '../ends/sql/postgresql-tables.js';
-export { serverToLogin } from '../ends/sql/server-login.js';
+export type { ConnectorState, ConnectorStateOwner } from '../connector-state.js';
+export { firstHost, requireOneHost } from '../connectors/clients.js';
+export { clickHouseToken } from '../connectors/http/clickhouse-token.js';
+export { toError, toRefusal } from '../connectors/http/http-refusals.js';
+export { groupBy, type Item, Outcome, type Refusal } from '../connectors/outcome.js';
+export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tables.js';
+export { serverToLogin } from '../connectors/sql/server-login.js';
 
 /**
  * The definition of a feature's bridge, which has one part. Its fields come from a resource, so it can only read the

@@ -4,7 +4,7 @@
  */
 import { must } from '../../../base/assert.js';
 import type { Sliced } from '../../../base/time/slices.js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import type { Field, ReadContext, ReadOptions } from '../../../config/field.js';
 import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
 import { findFileName } from '../../../config/read-leaf.js';

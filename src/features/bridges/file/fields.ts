@@ -2,7 +2,7 @@ import { assert } from '../../../base/assert.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
 import { secretOptionError } from '../../../base/option-checks.js';
 import { toJson } from '../../../base/plain-json.js';
-import { isRecord, pathToText } from '../../../config/faults.js';
+import { isRecord, pathToText } from '../../../config/field-errors.js';
 import {
   type Field,
   type FieldError,

@@ -3,7 +3,7 @@ import type { FailoverRules } from '../machine/failover.js';
 import type { SendRules } from '../machine/send-window.js';
 import type { BridgeConnector, BridgeEnd } from '../api/bridge.js';
 import type { StreamDefinition } from '../../../state/streams/api.js';
-import type { ConnectorState } from '../end-state.js';
+import type { ConnectorState } from '../connector-state.js';
 import { deliveryFields } from '../options.js';
 import { Fields, type FieldTools } from './fields.js';
 import { type Forward, readForward, readSubscription, type Route } from './read-routes.js';

@@ -5,7 +5,7 @@ import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filte
 import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '../api/bridge.js';
 import type { Resolved } from '../../../config/field.js';
 import { findSpelling } from '../../../config/similar-names.js';
-import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../ends/options.js';
+import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../connectors/options.js';
 import { take } from '../file/fields.js';
 
 /** Flags of a forward or a subscription. If `retain` is undefined, a message keeps its own flag. */

@@ -3,7 +3,7 @@ import type { Principal } from '../../../cluster/access/principal.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
-import type { AuthorizerPermissions } from './asked-rights.js';
+import type { AuthorizerPermissions } from './authorizer-permissions.js';
 
 /** A client that may connect. */
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {

@@ -11,10 +11,10 @@ import {
   type BrokerGrant,
   type BrokerRights,
 } from '../access.js';
-import { callLogin, callExchange } from '../ask-access.js';
+import { callLogin, callExchange } from '../call-login.js';
 import type { NextAuthStep } from '../auth-exchange.js';
 import type { BrokerCounters } from '../broker-counters.js';
-import { AuthorizerPermissions, type Authorizer } from './asked-rights.js';
+import { AuthorizerPermissions, type Authorizer } from './authorizer-permissions.js';
 import { OwnedNames } from './owned-names.js';
 import { DenyList } from './deny-list.js';
 import type { ClientNames } from './topic-rules.js';

@@ -4,7 +4,7 @@ import { LimitedLog } from '../../../base/limited-log.js';
 import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
 import type { AuthorizerOptions } from './access-options.js';
-import type { Authorizer, AuthorizerDecision } from './asked-rights.js';
+import type { Authorizer, AuthorizerDecision } from './authorizer-permissions.js';
 import { brokerMetrics } from '../broker-metrics.js';
 
 /**

@@ -12,7 +12,7 @@ import type { ResolvedLogin } from '../logins/login-options.js';
 import { openLogin } from '../logins/open-login.js';
 import { tokenKinds } from '../logins/token-login.js';
 import type { Login } from './admitted.js';
-import type { Authorizer } from './asked-rights.js';
+import type { Authorizer } from './authorizer-permissions.js';
 import { ClientGate, type ClientGateDeps } from './client-gate.js';
 import { openHttpAuthorizer } from './http-authorizer.js';
 import type { WatchedAcls } from './watched-acls.js';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { standingMs } from '../../../base/collections/overload-queue.js';
 import { Alarm } from '../../../base/time/alarm.js';
-import type { Concern } from '../../../host/concerns.js';
+import type { Concern } from '../../../host/node-health.js';
 import { limitMin, LoginLimit } from '../machine/login-limit.js';
 import { ClientQueue } from './client-queue.js';
 

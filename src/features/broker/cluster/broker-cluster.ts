@@ -4,7 +4,7 @@ import { Pending } from '../../../base/pending.js';
 import type { Random } from '../../../base/random.js';
 import { Ticker } from '../../../base/time/ticker.js';
 import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -39,7 +39,7 @@ import { StoredSubscribers } from './stored-subscribers.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
-import type { SessionReplication } from './session-keeping.js';
+import type { SessionReplication } from './session-replication.js';
 import { SlotOutbox } from './slot-outbox.js';
 
 export interface BrokerClusterDeps {

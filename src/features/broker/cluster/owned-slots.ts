@@ -24,7 +24,7 @@ import type { NodeNotices } from './node-notices.js';
 import { type OfflineEvents, offlineMsMax } from './offline-events.js';
 import type { RevokedSessions } from './revoked-sessions.js';
 import { type ServedPart, serveInParts } from './serve-in-parts.js';
-import type { SessionReplication } from './session-keeping.js';
+import type { SessionReplication } from './session-replication.js';
 
 export interface OwnedSlotsDeps {
   readonly clock: Clock;

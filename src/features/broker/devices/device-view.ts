@@ -18,7 +18,7 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../../devices/api/device.js';
-import { isResponseFilter } from '../../devices/api/answer-filter.js';
+import { isResponseFilter } from '../../devices/api/response-filter.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';

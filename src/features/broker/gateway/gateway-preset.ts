@@ -5,7 +5,7 @@ import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
 import type { TransportMessage } from '../../devices/api/device.js';
 import { type ClientTerms, connackProperties, type TermLimits } from '../client-terms.js';
 import type { CommandWindowOptions } from '../devices/command-window.js';
-import { withoutUserProperties } from '../kept-connect.js';
+import { withoutUserProperties } from '../compact-connect.js';
 import type { ResolvedMqttOptions } from './mqtt-options.js';
 import { isCleanString, isPublishTopic, propertiesToHeaders } from './mqtt-packets.js';
 import type { MqttReason } from './mqtt-reasons.js';

@@ -5,7 +5,7 @@ import { type FrameAction, type FrameOutcome, PacketFramer } from '../../../io/m
 import { atGridBefore } from '../../../base/time/grid.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
-import type { UnauthenticatedConnection } from '../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../io/transport/unauthenticated-limit.js';
 import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 
 /** Handles what a channel receives. */

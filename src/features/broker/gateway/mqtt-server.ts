@@ -11,7 +11,7 @@ import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './m
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
 import { PacketPort, type PortOwner } from './packet-port.js';
 import type { Metrics } from '../../../io/metrics/api.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.js';
 
 export interface MqttDeps {
   readonly connections: Pick<Connections, 'listen'>;

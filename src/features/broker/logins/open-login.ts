@@ -6,7 +6,7 @@ import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
 import { readLoginName } from '../../../base/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
-import { DevicePermissions } from './device-rights.js';
+import { DevicePermissions } from './device-permissions.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import { createTokenLogin, tokenKinds } from './token-login.js';

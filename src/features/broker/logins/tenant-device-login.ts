@@ -5,7 +5,7 @@ import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import type { Admission, Authenticate } from '../../devices/api/device.js';
 import { badCredentials, type BrokerRights } from '../access.js';
 import { admissionToGrants, attachPass, type Login, type Verdict } from '../access/admitted.js';
-import type { DevicePermissions } from './device-rights.js';
+import type { DevicePermissions } from './device-permissions.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 

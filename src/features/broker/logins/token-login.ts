@@ -8,7 +8,7 @@ import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
 import { hasProvisioning } from '../../devices/api/provisioning.js';
 import { badCredentials, nextLogin } from '../access.js';
 import type { Login, LoginResult, Verdict } from '../access/admitted.js';
-import { DevicePermissions } from './device-rights.js';
+import { DevicePermissions } from './device-permissions.js';
 import { admitEnrolling } from './enrolling-client.js';
 import type { LoginDeps } from './login-deps.js';
 import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.js';

@@ -1,5 +1,5 @@
 import type { HostNode } from '../../../host/host-node.js';
-import { callEachNode, nodesOf } from '../../../host/operations/ask-nodes.js';
+import { callEachNode, nodesOf } from '../../../host/operations/call-nodes.js';
 import { wiresOf } from '../../../host/operations/wire.js';
 import type { BrokerLoad } from '../admin-rows.js';
 import type { Pressure } from '../machine/move-pace.js';

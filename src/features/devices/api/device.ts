@@ -3,7 +3,7 @@ import type { Address } from '../../../base/address.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { LoginPass } from './login-pass.js';
-import type { DeviceServiceResponse, DeviceServiceRequest } from './service-questions.js';
+import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.js';
 
 /**
  * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that it also runs in

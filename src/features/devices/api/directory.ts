@@ -4,7 +4,7 @@ import { hostOf } from '../../../host/host-of.js';
 import { checkUsable } from '../../../host/running-node.js';
 import type { Devices, ReadDeviceHistory } from '../api.js';
 import type { NodeDevices, DesiredStateParts } from '../directory/node-devices.js';
-import type { RunningDesiredState } from '../wanted/wanted-gate.js';
+import type { RunningDesiredState } from '../desired/desired-state-loader.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** The directory of a running node. */

@@ -26,7 +26,7 @@ import { textToBytes } from '../../../base/text.js';
 import type { Payer } from '../../../cluster/access/machine/quotas.js';
 import { usageOf } from '../../../host/node-usage.js';
 import { gatewayMetrics, networkMetrics } from './gateway-metrics.js';
-import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-option.js';
+import { checkMayAcknowledge, onClientsRefused } from '../../../state/sinks/api/missing-replication.js';
 
 /** Creates a network component from the parts of a node. Called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -177,7 +177,7 @@ export async function openGateway(
     import('../gateway/device-gateway.js'),
     import('../gateway/json-protocol.js'),
     import('../session/session-table.js'),
-    import('../gateway/node-answers.js'),
+    import('../gateway/request-handlers.js'),
   ]);
   const { component: given, protocol = new JsonProtocol(), ...rest } = options;
   const { parts, bus } = node;

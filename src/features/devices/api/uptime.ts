@@ -1,6 +1,6 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import { WarningLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/warning-log.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { onGrid } from '../../../base/time/grid.js';

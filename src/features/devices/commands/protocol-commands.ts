@@ -6,7 +6,7 @@ import { flag, json, optional, repeated, required } from '../../../host/operatio
 import { defineOperation } from '../../../host/operations/operation.js';
 
 const loadProfiles = async (): Promise<ReadonlyMap<string, string>> =>
-  (await import('../profiles/ready-profiles.js')).builtInProfiles;
+  (await import('../profiles/built-in-profiles.js')).builtInProfiles;
 
 /** CLI and HTTP operations for protocols and products. They do not need the device directory. */
 export const protocolOperations = [

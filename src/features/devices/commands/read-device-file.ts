@@ -4,7 +4,7 @@ import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import { checkOptionNames, describeGiven, withoutUndefined } from '../../../base/option-checks.js';
 import { parseExactJson } from '../../../base/parse-json.js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { checkCells, createTableDecoder, isFillerRow, isTotalCaption } from '../../../config/table-text.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';

@@ -9,7 +9,7 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 import { tenantFullMessage } from './registrations.js';
 import { hasPlainSecret, openEntry } from './sealed-secrets.js';
-import { OverlapTimers } from './secrets/overlap-ends.js';
+import { OverlapTimers } from './secrets/overlap-timers.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 

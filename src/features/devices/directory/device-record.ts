@@ -7,10 +7,10 @@ import type { Codec } from '../../../io/codec/api.js';
 import { plainByte } from '../../../io/codec/msgpack-forms.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
-import { mergeSyncs, type Sync } from '../wanted/machine/device-sync.js';
-import type { DesiredSpec } from '../wanted/machine/wish.js';
+import { mergeSyncs, type Sync } from '../desired/machine/device-sync.js';
+import type { DesiredSpec } from '../desired/machine/desired-spec.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
-import { PackedValue, replaceValues } from './kept/packed-values.js';
+import { PackedValue, replaceValues } from './queued/packed-values.js';
 
 /** A command as it is sent to the node that holds its device. */
 export interface OutgoingCommand {

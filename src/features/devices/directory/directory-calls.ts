@@ -2,7 +2,7 @@ import type { SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
 import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.js';
-import type { DesiredSpec, DesiredChange } from '../wanted/machine/wish.js';
+import type { DesiredSpec, DesiredChange } from '../desired/machine/desired-spec.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
 import type { DeviceRecord, QueuedCommand } from './device-record.js';

@@ -4,7 +4,7 @@ import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
 import { applyClaim, type Claim, judgeClaim } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
-import { type DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
+import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { type Activity, findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginMessage } from './backups/update-origin.js';
 import { CommandSender } from './command-sender.js';
@@ -15,7 +15,7 @@ import { listEntryChanges } from './entry-changes.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { roleName } from './idle-records.js';
-import { CommandQueue } from './kept/kept-commands.js';
+import { CommandQueue } from './queued/command-queue.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
 import { bytesPerDevice, forEachConcurrently } from './directory-budget.js';
@@ -24,7 +24,7 @@ import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
-import { splitUpdates } from './kept/split-updates.js';
+import { splitUpdates } from './queued/split-updates.js';
 
 export interface OwnerDeps {
   readonly placement: Placement;

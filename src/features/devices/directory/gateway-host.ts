@@ -29,7 +29,7 @@ import { DeviceVisits, type VisitPeers } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { beginNote, notedHeader } from './note-command.js';
 import { isFromOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
-import { hasTopic } from '../../../cluster/bus/answers.js';
+import { hasTopic } from '../../../cluster/bus/responses.js';
 import { busRootOf } from '../../../base/tenant-names.js';
 
 /** Requests that a `GatewayHost` sends to other nodes. */

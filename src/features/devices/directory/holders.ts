@@ -9,7 +9,7 @@ import type { OutgoingCommand } from './device-record.js';
 import type { Visit } from './device-visits.js';
 import type { Eviction, NodeCalls } from './directory-calls.js';
 import type { IndexResult } from './record-index.js';
-import { type DeviceOverlap, overlapToKey } from './secrets/overlap-ends.js';
+import { type DeviceOverlap, overlapToKey } from './secrets/overlap-timers.js';
 
 /** Why the logins of a device are revoked. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';

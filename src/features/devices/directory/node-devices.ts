@@ -18,7 +18,7 @@ import type {
 import { toNameLabel } from '../api/display-name.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { createSecretCheck } from '../gateway/own-secret.js';
+import { createSecretCheck } from '../gateway/secret-filter.js';
 import type { Proof } from '../machine/secret-notes.js';
 import { checkSettings } from '../models/check-settings.js';
 import { rotateDevice, rotateProduct } from '../provisioning/rotations.js';
@@ -43,7 +43,11 @@ import type {
   WantedValues,
   WantOptions,
 } from '../api.js';
-import { type RunningDesiredState, DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
+import {
+  type RunningDesiredState,
+  DesiredStateLoader,
+  desiredUnavailableError,
+} from '../desired/desired-state-loader.js';
 import { exportEntries } from '../export-entries.js';
 import type { OrderedValues } from '../api/machine/report-order.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';

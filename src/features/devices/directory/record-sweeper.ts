@@ -1,5 +1,5 @@
 import { cautiousMs } from '../../../base/time/cautious-time.js';
-import { forgetMs } from '../../../cluster/access/left-devices.js';
+import { forgetMs } from '../../../cluster/access/leftover-devices.js';
 import { type Claim, toNodeLostClaim } from '../machine/presence.js';
 import { addLine } from './activity.js';
 import { hashHolder, readHead, type RecordHead } from './device-record.js';

@@ -2,7 +2,7 @@ import { findTenant } from '../../../base/tenant-names.js';
 import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
-import { type DesiredStateLoader, desiredUnavailableError } from '../wanted/wanted-gate.js';
+import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
 import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';

@@ -1,4 +1,4 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 
 /** The values of a pack that were measured at the same time. */
 export interface SenmlReport {

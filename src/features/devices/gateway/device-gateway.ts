@@ -21,7 +21,7 @@ import type {
 } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
 import type { DeviceLogEntry, PortReply } from '../api.js';
-import type { Startable } from '../../../base/life-cycle.js';
+import type { Startable } from '../../../base/lifecycle.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 import { type CommandRequest, DeviceCommands } from './device-commands.js';
 import { DeviceServers } from './device-servers.js';
@@ -29,7 +29,7 @@ import type { GatewayHost, Relay } from '../directory/gateway-host.js';
 import { nameToRef } from '../directory/device-name.js';
 import { DeviceInbox } from './device-inbox.js';
 import type { CheckLogin, InboxDeps } from './inbox-deps.js';
-import type { QueryDirectory } from './directory-questions.js';
+import type { QueryDirectory } from './directory-requests.js';
 import { DevicePublisher, type PublisherDeps } from './device-publisher.js';
 import {
   createGatewayCounters,
@@ -44,8 +44,8 @@ import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.js';
 import { Usage } from '../../../cluster/access/usage.js';
-import type { ServiceRequestHandler } from './service-answers.js';
-import { findTimeField } from '../models/own-time.js';
+import type { ServiceRequestHandler } from './service-request-handler.js';
+import { findTimeField } from '../models/device-time.js';
 import { ClientCharges } from './client-charges.js';
 
 /** A client, and the device if the caller knows it. */

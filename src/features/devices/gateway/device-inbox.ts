@@ -17,14 +17,14 @@ import type {
 import type { ChildCheck, DeviceVerdict } from '../api.js';
 import type { PublishedMessage } from './device-publisher.js';
 import { orderKeyOf } from './online-devices.js';
-import { handleDirectoryRequest } from './directory-questions.js';
+import { handleDirectoryRequest } from './directory-requests.js';
 import type { InboxDeps } from './inbox-deps.js';
 import { withPauses } from './reading-lists.js';
 import { RetainedDevices } from './retained-devices.js';
-import { ClientPermissions, findUserDevice } from './client-rights.js';
+import { ClientPermissions, findUserDevice } from './client-permissions.js';
 import type { Whereabouts } from '../directory/device-visits.js';
 import { type TakeoverClaim, ClientClaims, isTakenBy } from './client-claims.js';
-import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './own-secret.js';
+import { createSecretCheck, hasSecret, withoutSecret, withoutSecretFields } from './secret-filter.js';
 import { WaitingMessages } from './waiting-messages.js';
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;

@@ -4,7 +4,7 @@ import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js
 import type { ClientCharges } from './client-charges.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
-import type { DirectoryRequestDeps } from './directory-questions.js';
+import type { DirectoryRequestDeps } from './directory-requests.js';
 import type { GuardedProtocol } from './guarded-protocol.js';
 
 /**

@@ -4,7 +4,7 @@ import { isDate } from '../../../base/data.js';
 import { findJsonError } from '../../../base/json-data.js';
 import { parseJson } from '../../../base/parse-json.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
-import { isResponseFilter } from '../api/answer-filter.js';
+import { isResponseFilter } from '../api/response-filter.js';
 import type {
   DecodedItem,
   DeviceClient,
@@ -16,7 +16,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { isJsonTooDense, tooDenseText } from '../../../base/json-size.js';
-import { decodeRequest, requestNames } from './json-questions.js';
+import { decodeRequest, requestNames } from './json-requests.js';
 
 /**
  * The protocol of devices that send JSON on topics, such as MQTT topics. The topic names the device, so the client id

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
-import { replicationOptionOf } from '../../../host/copies.js';
+import { replicationOptionOf } from '../../../host/replication-factor.js';
 import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';

@@ -3,7 +3,7 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
-import { readEach, readListed, readRange } from './own-model.js';
+import { readEach, readListed, readRange } from './native-model.js';
 
 /** Reads a thing model (TSL) of Aliyun IoT, in its complete or its simplified form. */
 export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {

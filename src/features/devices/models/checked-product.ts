@@ -1,11 +1,11 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { describeGiven } from '../../../base/option-checks.js';
 import type { Counter, Metrics } from '../../../io/metrics/api.js';
 import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.js';
 import { findProvisioning } from '../provisioning/read-provisioning.js';
 import { findOwn } from './document-field.js';
-import { createTimeFinder } from './own-time.js';
+import { createTimeFinder } from './device-time.js';
 import { listNames, ValueCheck } from './value-check.js';
 import { deviceMetrics } from '../device-metrics.js';
 

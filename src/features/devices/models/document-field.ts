@@ -1,4 +1,4 @@
-import { isRecord, pathToText } from '../../../config/faults.js';
+import { isRecord, pathToText } from '../../../config/field-errors.js';
 import type {
   Field,
   FieldError,

@@ -1,9 +1,9 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
-import { readEach, readListed } from './own-model.js';
+import { readEach, readListed } from './native-model.js';
 
 /**
  * Reads a DTDL 2 model. `first` is the interface of the device, and `others` are the interfaces that it refers to.

@@ -2,7 +2,7 @@ import { withoutUndefined } from '../../../base/option-checks.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
-import { readListed, readRange } from './own-model.js';
+import { readListed, readRange } from './native-model.js';
 
 /** Reads the thing model that JetLinks exports. */
 export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {

@@ -10,7 +10,7 @@ import { readAliyunModel } from './aliyun-model.js';
 import { DocumentField } from './document-field.js';
 import { readDtdlModel } from './dtdl-model.js';
 import { readJetLinksModel } from './jetlinks-model.js';
-import { readNativeModel } from './own-model.js';
+import { readNativeModel } from './native-model.js';
 
 const membersPerSlice = 100;
 

@@ -1,4 +1,4 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { findNumber } from '../../../config/read-leaf.js';
 import { isDate } from '../../../base/data.js';
 import { describeGiven } from '../../../base/option-checks.js';

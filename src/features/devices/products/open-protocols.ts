@@ -3,7 +3,7 @@ import { optionError } from '../../../base/option-checks.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { ProfileProtocol } from '../profiles/profile-protocol.js';
 import { readProfile } from '../profiles/read-profile.js';
-import { profilesWithSetting, builtInProfiles } from '../profiles/ready-profiles.js';
+import { profilesWithSetting, builtInProfiles } from '../profiles/built-in-profiles.js';
 import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
 import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';

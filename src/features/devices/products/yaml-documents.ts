@@ -1,4 +1,4 @@
-import { findYamlWarnings } from '../../../config/doubtful-texts.js';
+import { findYamlWarnings } from '../../../config/yaml-warnings.js';
 import { findCommonYamlMistake } from '../../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';

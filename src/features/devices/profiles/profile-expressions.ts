@@ -1,5 +1,5 @@
 import { type Environment, Optional } from '@marcbachmann/cel-js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { isBytes, isDate, isPlainObject } from '../../../base/data.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { firstLine } from '../../../expression/environment.js';

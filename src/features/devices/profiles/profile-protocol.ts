@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
@@ -19,8 +19,8 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../api/device.js';
-import { findUserDevice } from '../gateway/client-rights.js';
-import { findTime } from '../models/own-time.js';
+import { findUserDevice } from '../gateway/client-permissions.js';
+import { findTime } from '../models/device-time.js';
 import { ClientMemory } from '../protocols/client-memory.js';
 import { findJson, isName, nameLengthMax, payloadError, valueToPayload, withErrors } from '../protocols/payloads.js';
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';

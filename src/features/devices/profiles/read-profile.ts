@@ -1,4 +1,4 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { DocumentField } from '../models/document-field.js';
 import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.js';
 import { createEnvironment } from '../../../expression/environment.js';

@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { findNumber } from '../../../config/read-leaf.js';
 import { textToBytes } from '../../../base/text.js';
 import type {

@@ -11,11 +11,11 @@ import { connectionToDuplex } from '../../../io/transport/connection-duplex.js';
 import type { Connection, Connections } from '../../../io/transport/connections.js';
 import { LayeredListener } from '../../../io/transport/layered-listener.js';
 import { throttleRequests } from '../../../io/transport/throttled-requests.js';
-import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/stranger-limit.js';
+import { type UnauthenticatedConnection, UnauthenticatedLimit } from '../../../io/transport/unauthenticated-limit.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
 import type { FilesHostOptions } from '../options.js';
 import type { SignedContents } from '../signed-contents.js';
-import { DownloadHandler } from './file-answers.js';
+import { DownloadHandler } from './download-handler.js';
 
 type PortOptions = NonNullable<FilesHostOptions['files']>;
 

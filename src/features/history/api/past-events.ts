@@ -4,5 +4,5 @@
  */
 export { HistoryIntake } from '../intake/history-intake.js';
 export { nestReadings } from '../query/nest-readings.js';
-export { readRange } from '../query/questions.js';
+export { readRange } from '../query/query-fields.js';
 export { historyService, queryTimeoutMs, wires as historyWires } from '../wires.js';

@@ -3,7 +3,7 @@ import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import type { HistoryEntry, HistoryEntryKind } from '../api/history-data.js';
 import { beginBlock, checkEnd, endBlock, openBlock, throwCorruptBlock } from './block-frame.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readStrings, writeStrings } from './text-list.js';
+import { readStrings, writeStrings } from './string-list.js';
 
 /** A kind is stored as its index in this list, so the order must not change. */
 const kinds: readonly HistoryEntryKind[] = ['event', 'command', 'connection', 'alarm'];

@@ -25,7 +25,7 @@ import {
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
 import { type Column, isSelected } from './columns.js';
 import { findScale, readNumbers, writeNumbers } from './number-list.js';
-import { readString, writeString } from './text-list.js';
+import { readString, writeString } from './string-list.js';
 import { readValues, writeValues } from './value-list.js';
 
 /** The summaries of one property of one device: one for each UTC hour that has readings, oldest first. */

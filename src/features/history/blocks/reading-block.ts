@@ -3,7 +3,7 @@ import { countBefore } from '../machine/periods.js';
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
 import { type Column, isSelected, listTimes, mergeColumns } from './columns.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readString, writeString } from './text-list.js';
+import { readString, writeString } from './string-list.js';
 import { readValues, writeValues } from './value-list.js';
 
 /** Encodes the readings of one device. The columns share one list of times. */

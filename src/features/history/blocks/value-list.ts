@@ -2,7 +2,7 @@ import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { HistoryValue } from '../api/history-data.js';
 import { integerMax } from './integer-list.js';
 import { readNumbers, writeNumbers } from './number-list.js';
-import { readStrings, writeStrings } from './text-list.js';
+import { readStrings, writeStrings } from './string-list.js';
 
 /** Values of the first byte of a list: it has only numbers, or values of mixed types. */
 const onlyNumbers = 0;

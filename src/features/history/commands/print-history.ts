@@ -12,8 +12,8 @@ import type {
   HistoryPage,
   HistoryPoint,
 } from '../api.js';
-import { resultToRows } from '../query/answer-rows.js';
-import { aggregateNames } from '../query/questions.js';
+import { resultToRows } from '../query/result-rows.js';
+import { aggregateNames } from '../query/query-fields.js';
 import { openZone } from '../query/time-text.js';
 
 /** Lag of the store above which a note is printed. */

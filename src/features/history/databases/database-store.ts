@@ -2,7 +2,7 @@ import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
-import { listNames } from '../../../host/concerns.js';
+import { listNames } from '../../../host/node-health.js';
 import type { BridgeInfo } from '../../bridges/api.js';
 import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.js';
 import { refToName } from '../../devices/api/device-names.js';
@@ -19,7 +19,7 @@ import type {
 } from '../history-store.js';
 import type { EventRows } from '../intake/history-intake.js';
 import { readingLimits } from '../intake/reading-limits.js';
-import { entryKinds } from '../query/questions.js';
+import { entryKinds } from '../query/query-fields.js';
 import { joinChanges } from './changes.js';
 import { type RunStatement, DatabaseReader } from './database-reader.js';
 import type { HistoryDatabase } from './history-database.js';

@@ -10,7 +10,7 @@ import type { HistoryEntry, HistoryPoint, HistoryValue } from '../api.js';
 import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
 import { findStorable, isStorablePath, isStorableTime } from '../intake/reading-limits.js';
 import { findMeaning } from '../intake/topic-meaning.js';
-import { entryKinds } from '../query/questions.js';
+import { entryKinds } from '../query/query-fields.js';
 import type { Change } from './changes.js';
 
 /**

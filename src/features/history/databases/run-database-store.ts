@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../base/errors.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { hasFields } from '../../../base/value-paths.js';
-import { healthOf, listNames } from '../../../host/concerns.js';
+import { healthOf, listNames } from '../../../host/node-health.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { streams } from '../../../state/streams/feature.js';
 import type { BridgeMessage } from '../../bridges/api/bridge.js';
@@ -23,15 +23,15 @@ import { OwnTimes } from '../intake/own-times.js';
 import type { RunningStore, StoreContext } from '../running-store.js';
 import type { Change } from './changes.js';
 import { collectEdges, stopCollectingEdges } from './collect-edges.js';
-import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-end.js';
+import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-connector.js';
 import { DatabaseStore } from './database-store.js';
 import { HeldChanges } from './held-changes.js';
 import type { DatabaseConfig, OpenDatabase } from './history-database.js';
-import { replacedBridgesOf } from './left-bridges.js';
+import { replacedBridgesOf } from './replaced-bridges.js';
 import type { DatabaseSettings } from './options.js';
 import { type PendingParts, PendingRemovals } from './pending-removals.js';
 import { collectedTopic, createKeyReader, findSentChange, readCollected } from './queue-messages.js';
-import { findStoredRetention } from '../stored-keeping.js';
+import { findStoredRetention } from '../stored-retention.js';
 
 const http = { schemes: ['http'], tlsSchemes: ['https'] };
 

@@ -7,7 +7,7 @@ import { createSharedYield } from '../../../base/time/turns.js';
 import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
-import { FailureTracker } from './failures.js';
+import { FailureTracker } from './failure-tracker.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
 import type { LeaderParts } from './leader-parts.js';
 import { Ledger, type Work } from './ledger.js';

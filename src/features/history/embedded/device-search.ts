@@ -1,6 +1,6 @@
 import type { CancelToken } from '../../../base/cancel.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
-import { FailureTracker } from './failures.js';
+import { FailureTracker } from './failure-tracker.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { DeviceList } from './machine/device-list.js';
 import { firstRetainedDay } from './machine/plan-job.js';

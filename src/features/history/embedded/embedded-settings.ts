@@ -10,7 +10,7 @@ import type { LeaderParts } from './leader-parts.js';
 import { dayOf } from './machine/manifest.js';
 import { firstRetainedDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
-import { findStoredRetention } from '../stored-keeping.js';
+import { findStoredRetention } from '../stored-retention.js';
 
 /** What an embedded history records, and for how long. The settings MUST be the same on all nodes. */
 export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findStoredKeeping'> {

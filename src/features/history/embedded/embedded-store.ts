@@ -22,7 +22,7 @@ import type {
 import { toDeviceRecords } from '../intake/written-points.js';
 import { type HistoryStreams, ownTopics } from './history-streams.js';
 import type { leaderContract } from './leader-contract.js';
-import type { LeaderSupervisor } from './leader-seat.js';
+import type { LeaderSupervisor } from './leader-supervisor.js';
 import { isLessComplete, type HistoryLeader } from './history-leader.js';
 import type { Rewrite } from './rewrite-device.js';
 

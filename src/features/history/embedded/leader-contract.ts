@@ -11,7 +11,7 @@ import type {
   StoreQuery,
   StoreSelection,
 } from '../history-store.js';
-import type { LeaderSupervisor } from './leader-seat.js';
+import type { LeaderSupervisor } from './leader-supervisor.js';
 import type { Rewrite } from './rewrite-device.js';
 
 /** The input of a query, with the completeness that `catchUp` promised for it. */

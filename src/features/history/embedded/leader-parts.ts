@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import type { Absence } from '../../../host/data-owners.js';
 import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
 import type { OwnTimes } from '../intake/own-times.js';

@@ -1,7 +1,7 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { must } from '../../../base/assert.js';
 import { endsInTime } from '../../../base/time/waiting.js';
-import { healthOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/node-health.js';
 import { type Absence, dataOwnersOf } from '../../../host/data-owners.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { lagsOf } from '../../../host/lags.js';
@@ -12,7 +12,7 @@ import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
 import { leaderContract, leaderHandlers } from './leader-contract.js';
 import type { LeaderParts } from './leader-parts.js';
-import { LeaderSupervisor } from './leader-seat.js';
+import { LeaderSupervisor } from './leader-supervisor.js';
 import type { HistoryPartition } from './partitions.js';
 import { readHeadrooms } from './read-headrooms.js';
 import { createStoreMetrics } from './store-metrics.js';

@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from '../../../base/clock.js';
 import { onGrid } from '../../../base/time/grid.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import type { HistoryStreams } from './history-streams.js';
 
 const periodMs = 5000;

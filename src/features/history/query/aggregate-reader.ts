@@ -2,7 +2,7 @@ import { durationToText } from '../../../config/units.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { HistoryAggregate, HistoryFill } from '../api.js';
 import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.js';
-import type { QueryResultBuilder } from '../machine/answer-builder.js';
+import type { QueryResultBuilder } from '../machine/query-result-builder.js';
 import { filledFromBefore } from '../machine/fill-gaps.js';
 import type { HeldPlan } from '../machine/held-value.js';
 import { hourMs, listPeriods, type PeriodPlan } from '../machine/periods.js';
@@ -18,7 +18,7 @@ import {
   openSeries,
   type Series,
   type SeriesTable,
-} from './look-around.js';
+} from './search-outside-range.js';
 
 /** A validated aggregate query. */
 export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pick<PeriodPlan, 'every' | 'zone'> {

@@ -4,10 +4,10 @@ import { ClusterError } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import type { DevicePage, DeviceQuery } from '../../devices/api.js';
-import type { LastValue } from '../../devices/api/device-facts.js';
+import type { LastValue } from '../../devices/api/device-attributes.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
-import type { RangeRequest } from './questions.js';
+import type { RangeRequest } from './query-fields.js';
 
 /** The dependencies and the mutable state of one running query. */
 export interface QueryContext {

@@ -3,7 +3,7 @@ import type { HistoryCompleteness } from '../api.js';
 import type { NamedStore } from '../history-store.js';
 import { hourMs } from '../machine/periods.js';
 import type { QueryContext } from './choose-devices.js';
-import type { TimeRange } from './questions.js';
+import type { TimeRange } from './query-fields.js';
 
 const notesMax = 20;
 

@@ -1,6 +1,6 @@
 import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import { hasFields, keyToPath } from '../../../base/value-paths.js';
-import { type LastValue, toLastValue } from '../../devices/api/device-facts.js';
+import { type LastValue, toLastValue } from '../../devices/api/device-attributes.js';
 import type { DeviceRange, NamedStore } from '../history-store.js';
 import { flattenReadings } from '../intake/flatten-readings.js';
 import type { Summary } from '../machine/summary.js';

@@ -14,7 +14,7 @@ import { readingLimits } from '../intake/reading-limits.js';
 import { replacedMarker } from '../machine/summary.js';
 import { type DeviceCriteria, type QueryContext, chooseStores, productOf, requireDevices } from './choose-devices.js';
 import { correctLatest } from './correct-latest.js';
-import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './questions.js';
+import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './query-fields.js';
 
 /** The number of readings in a range, and the times of the first and the last. */
 interface Extent {

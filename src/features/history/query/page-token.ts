@@ -2,7 +2,7 @@ import { base64ToBytes, bytesToBase64 } from '../../../base/base64.js';
 import { ClusterError } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { readingLimits } from '../intake/reading-limits.js';
-import type { TimeRange } from './questions.js';
+import type { TimeRange } from './query-fields.js';
 
 /**
  * The position at which the next page begins. It includes the resolved range, because a relative time such as `2h`

@@ -3,7 +3,7 @@ import { JobSchedule } from '../job-schedule.js';
 import type { RunHead } from '../machine/job-queue.js';
 import { assignRuns, findAllowance } from '../machine/job-rules.js';
 import type { JournaledQueue } from '../machine/journaled-queue.js';
-import { IsolationTracker } from '../machine/trials.js';
+import { IsolationTracker } from '../machine/isolation-tracker.js';
 import type { Poll, PollResponse } from './queue-contract.js';
 
 /**

@@ -1,10 +1,10 @@
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
-import { writeBackup } from '../backup-folder.js';
+import { writeBackup } from '../backup-directory.js';
 import { type NodeCondition, invokeOnNode, operationsContract } from '../operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import { listNames } from '../../../host/concerns.js';
+import { listNames } from '../../../host/node-health.js';
 
 const pollIntervalMs = 250;
 /** Time before the backup in which events may still have been in flight to a stream. */

@@ -3,7 +3,7 @@ import { createReadStream, existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join, relative, sep } from 'node:path';
 import { ClusterError, readField } from '../../../base/errors.js';
-import { type BackupMetadata, metadataFile, sumsFile, writeHashed } from '../backup-folder.js';
+import { type BackupMetadata, metadataFile, sumsFile, writeHashed } from '../backup-directory.js';
 import { isDataPath } from '../copy-cluster.js';
 
 /** A file of a node's data directory in a backup. */

@@ -8,15 +8,15 @@ import { silentLogger } from '../../../base/logger.js';
 import { restoredLabelPrefix } from '../../../base/restored-label.js';
 import type { CommandRuntime } from '../../../host/commands/command.js';
 import { readPairs } from '../../../host/commands/read-pairs.js';
-import { listNames } from '../../../host/concerns.js';
+import { listNames } from '../../../host/node-health.js';
 import { writeRestoreNote } from '../../../host/restore-note.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import { openDataDirectoryAt } from '../../../io/nodejs/node-storage.js';
-import type { DataDirectory } from '../../../io/storage/data-folder.js';
+import type { DataDirectory } from '../../../io/storage/data-directory.js';
 import { readStoredSlots } from '../../../state/placement/api/read-stored-slots.js';
 import { type NamedVoter, readSavedRegistry, restoreRegistry } from '../../../state/registry/api/restore-registry.js';
-import { writeNewDirectory } from '../backup-folder.js';
+import { writeNewDirectory } from '../backup-directory.js';
 import { type Backup, readBackup } from './read-backup.js';
 
 /** The arguments and flags of `scalebus restore`. */

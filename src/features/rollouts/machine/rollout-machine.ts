@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
-import type { DeviceSnapshot, DeviceQuirks, Progress, SendOutcome } from './device-signs.js';
+import type { DeviceSnapshot, DeviceQuirks, Progress, SendOutcome } from './firmware-status.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
 
 /** The machine's view of the clock, the other rollouts and the device protocol. */

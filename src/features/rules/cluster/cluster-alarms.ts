@@ -5,7 +5,7 @@ import { findStringField, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { callWire } from '../../../host/operations/ask-nodes.js';
+import { callWire } from '../../../host/operations/call-nodes.js';
 import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
 import { type AlarmCommand, peersContract } from './peers-contract.js';
 

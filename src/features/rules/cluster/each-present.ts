@@ -10,7 +10,7 @@ import {
 import type { HostNode } from '../../../host/host-node.js';
 import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { eachRetained } from '../../broker/api/each-retained.js';
-import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
+import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-attributes.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import {

@@ -11,10 +11,10 @@ import { alarmsContract } from '../operations.js';
 import { addDeliveries } from '../receivers/add-deliveries.js';
 import { activeAlarms, readQuery, readAlarmCommand } from './cluster-alarms.js';
 import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
-import { PeerQueries } from './peer-questions.js';
+import { PeerQueries } from './peer-queries.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
-import { retainedRecordsOf } from '../../../state/placement/api/spared-records.js';
+import { retainedRecordsOf } from '../../../state/placement/api/retained-records.js';
 
 /** Number of placement slots per rule. It is small, because each rule is a role and a node can have hundreds. */
 const slots = 64;

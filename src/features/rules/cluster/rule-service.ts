@@ -23,15 +23,15 @@ import {
   type ServedRow,
   type DryRunRequest,
   type TrialResult,
-} from './rule-answers.js';
+} from './rule-results.js';
 import { ruleContract } from '../operations.js';
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
-import { runDryRun } from '../trial/rule-trial.js';
-import { readDryRunDevices } from '../trial/trial-devices.js';
-import { readDryRunEvent } from '../trial/trial-event.js';
+import { runDryRun } from '../dry-run/rule-dry-run.js';
+import { readDryRunDevices } from '../dry-run/dry-run-devices.js';
+import { readDryRunEvent } from '../dry-run/dry-run-event.js';
 import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
-import type { PastRequest, PastResult } from '../trial/past-answers.js';
+import type { PastRequest, PastResult } from '../dry-run/past-results.js';
 import { hiddenPlaceholder } from '../../../state/resources/api/hide-secrets.js';
 
 /** Returns the `ServedRules` of a node. The first call registers the service `scalebus.rules`. */
@@ -44,7 +44,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
   };
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });
   const runPast = async (request: PastRequest, cancel: CancelToken, fills: boolean): Promise<PastResult> => {
-    const { servePast } = await import('../trial/serve-past.js');
+    const { servePast } = await import('../dry-run/serve-past.js');
     return withHeap(pool, (heap) =>
       servePast(
         {

@@ -1,7 +1,7 @@
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { parseJson } from '../../../base/parse-json.js';
 import type { TurnBudget } from '../../../base/time/turn-budget.js';
-import { isTextResponse } from '../../../io/http-client/answer-text.js';
+import { isTextResponse } from '../../../io/http-client/response-text.js';
 import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpResponse, HttpRequest } from '../api/rule-services.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';

@@ -19,7 +19,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
-import type { RuleInfo, RuleRow, ServedRow } from './rule-answers.js';
+import type { RuleInfo, RuleRow, ServedRow } from './rule-results.js';
 import { hideSecrets } from '../../../state/resources/api/hide-secrets.js';
 import { ruleFields } from '../options.js';
 import { keepFirstParts, valueToText } from './value-text.js';

@@ -2,7 +2,7 @@ import { defaultRuleBytes } from '../../../cluster/access/tenant.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import { onGrid } from '../../../base/time/grid.js';
 import { Budget } from '../../../expression/budget.js';
-import { healthOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/node-health.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';

@@ -2,7 +2,7 @@ import pc from 'picocolors';
 import { toJson } from '../../../base/plain-json.js';
 import type { FlowBox, RuleActivity } from '../rule-view.js';
 import { timeToText } from '../../../base/date-text.js';
-import type { RuleInfo, RuleRow } from '../cluster/rule-answers.js';
+import type { RuleInfo, RuleRow } from '../cluster/rule-results.js';
 import { valueToText } from '../cluster/value-text.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
 import { escapeControls } from '../../../base/log-text.js';

@@ -6,9 +6,9 @@ import { escapeControls } from '../../../base/log-text.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
-import { combineRuleFileErrors } from '../rule-fault.js';
-import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../trial/past-answers.js';
-import { type fillWire, toTimeout, type tryPastWire } from '../trial/past-wires.js';
+import { combineRuleFileErrors } from '../rule-file-error.js';
+import type { AlarmSpan, PastAlarm, PastRun, PastVersion } from '../dry-run/past-results.js';
+import { type fillWire, toTimeout, type tryPastWire } from '../dry-run/past-wires.js';
 import { readText } from './try-rules.js';
 import { countersToText } from './rule-lines.js';
 

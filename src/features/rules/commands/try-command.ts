@@ -2,8 +2,8 @@ import { duration, fields } from '../../../config/kinds.js';
 import { ClusterError } from '../../../base/errors.js';
 import { type Command, defineNodeCommand } from '../../../host/commands/command.js';
 import { flag, pairs, repeated } from '../../../host/operations/inputs.js';
-import { pastFlags } from '../trial/past-operations.js';
-import { tryPastWire } from '../trial/past-wires.js';
+import { pastFlags } from '../dry-run/past-operations.js';
+import { tryPastWire } from '../dry-run/past-wires.js';
 import type { tryRules } from './try-rules.js';
 
 /** Loads the user's modules and the models of products. */

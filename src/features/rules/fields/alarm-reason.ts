@@ -11,7 +11,7 @@ import type { ValueModel } from '../../devices/api/product.js';
 import { unitToText } from '../../devices/api/unit-text.js';
 import { findStateText, readingToText } from '../api/alarm-value.js';
 import type { AlarmReading } from '../api/rule-state.js';
-import { findTopicDevice } from '../facts/fact-names.js';
+import { findTopicDevice } from '../attributes/attribute-names.js';
 import type { AlarmPlan, RaiseContext } from '../machine/rule-plan.js';
 import { truncateUtf8 } from '../receivers/alarm-text.js';
 import { findChild, pairsOf, textOf } from './yaml-nodes.js';

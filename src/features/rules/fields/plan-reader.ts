@@ -1,4 +1,4 @@
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { hashText } from '../../../base/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
@@ -7,7 +7,7 @@ import { findMissingField, tryEvaluate, type UnknownIf } from '../../../expressi
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
-import type { DeferredExpressions } from './later-expressions.js';
+import type { DeferredExpressions } from './deferred-expressions.js';
 import { readAlarm } from './read-alarm.js';
 import { type JoinPlan, readJoins, toKey } from './read-joins.js';
 import { readSchedule, readTimeZone, toEventTime } from './read-times.js';

@@ -1,5 +1,5 @@
 import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { RuleValue } from '../api.js';
 import { joinFields, joinExpected, ruleFields } from '../options.js';

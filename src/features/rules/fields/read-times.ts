@@ -1,5 +1,5 @@
 import { Cron } from 'croner';
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { isDate } from '../../../base/data.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { isLongInteger } from '../../../base/parse-json.js';

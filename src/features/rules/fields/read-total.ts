@@ -1,6 +1,6 @@
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { parsePattern } from '../../../base/topic.js';
-import { findReportPattern, reportEnd } from '../facts/fact-names.js';
+import { findReportPattern, reportEnd } from '../attributes/attribute-names.js';
 import { totalKinds, type TotalPlan } from '../machine/rule-plan.js';
 import { totalFields, totalResultFields, totalExpected } from '../options.js';
 import type { FileField } from './file-field.js';

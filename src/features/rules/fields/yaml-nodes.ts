@@ -1,5 +1,5 @@
 import { isAlias, isMap, isScalar, isSeq, type ParsedNode, Scalar } from 'yaml';
-import { mayHoldSecret } from '../../../config/faults.js';
+import { mayHoldSecret } from '../../../config/field-errors.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import type { YamlDocument } from '../../../config/yaml.js';
 import type { SourcePosition } from '../../../expression/api.js';

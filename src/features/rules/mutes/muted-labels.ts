@@ -4,7 +4,7 @@ import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { readField } from '../../../base/errors.js';
 import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { eachSelected, findStateName } from '../../devices/api/device-facts.js';
+import { eachSelected, findStateName } from '../../devices/api/device-attributes.js';
 
 /** Maximum number of selectors per directory query. The directory compares each record with each selector. */
 const selectorsPerList = 16;

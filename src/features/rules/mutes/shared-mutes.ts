@@ -7,7 +7,7 @@ import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
 import { GossipedMap } from '../../../host/gossiped-map.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
-import { eachSelected } from '../../devices/api/device-facts.js';
+import { eachSelected } from '../../devices/api/device-attributes.js';
 import type { Mute, MuteChange } from '../api/rule-state.js';
 import { peersContract } from '../cluster/peers-contract.js';
 import { findStringField } from '../state/alarm-requests.js';

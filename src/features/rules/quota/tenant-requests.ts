@@ -5,7 +5,7 @@ import { type Live, LiveList } from '../../../base/collections/live-list.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { perClock } from '../../../base/time/per-clock.js';
 import { waitFor } from '../../../base/time/waiting.js';
-import type { Concern } from '../../../host/concerns.js';
+import type { Concern } from '../../../host/node-health.js';
 import { awaitTurnToAbort, stuckAfterMs } from './stuck-work.js';
 
 /**

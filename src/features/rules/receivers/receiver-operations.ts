@@ -3,7 +3,7 @@ import { fields } from '../../../config/kinds.js';
 import { ClusterError } from '../../../base/errors.js';
 import { findOwnName } from '../../../base/tenant-names.js';
 import { defineCommand, defineGroup } from '../../../host/commands/command.js';
-import { nodesOf } from '../../../host/operations/ask-nodes.js';
+import { nodesOf } from '../../../host/operations/call-nodes.js';
 import { required } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { readName } from '../../../host/operations/tenant-call.js';

@@ -9,7 +9,7 @@ import { Alarm as Timer } from '../../../base/time/alarm.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import { tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
-import type { Concern, NodeHealth } from '../../../host/concerns.js';
+import type { Concern, NodeHealth } from '../../../host/node-health.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { CallResult, Placement, PlacementRole, RecordSide } from '../../../state/placement/api.js';
 import type { Alarm, AlarmDelivery } from '../api/rule-state.js';

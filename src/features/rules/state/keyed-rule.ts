@@ -14,7 +14,7 @@ import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
 import { TenantQueue } from '../scheduling/tenant-queue.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
-import { type ChangeQueryResult, ChangeQueries } from './change-questions.js';
+import { type ChangeQueryResult, ChangeQueries } from './change-queries.js';
 import type { FrozenKey, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';

@@ -3,7 +3,7 @@ import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
-import { OutputTracker } from '../kept-outputs.js';
+import { OutputTracker } from '../output-tracker.js';
 import type { RemovedDevices } from './removed-devices.js';
 
 /**

@@ -6,7 +6,7 @@ import { endTurnWith } from '../../../base/time/slices.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
-import type { OutputTracker } from '../kept-outputs.js';
+import type { OutputTracker } from '../output-tracker.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';

@@ -14,7 +14,7 @@ import { quotaRetryMs } from '../../../expression/budget.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import type { RuleMessage } from '../api.js';
-import type { RuleAttributes } from '../facts/rule-facts.js';
+import type { RuleAttributes } from '../attributes/rule-attributes.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import { singleKey } from '../machine/rule-plan.js';
 import type { RuleMonitor } from '../rule-monitor.js';

@@ -9,7 +9,7 @@ import {
 } from '../../../base/topic.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { findName } from '../../devices/api/device-names.js';
-import { findTopicDevice } from '../facts/fact-names.js';
+import { findTopicDevice } from '../attributes/attribute-names.js';
 import { findEventTenant } from '../machine/alarm-machine.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';

@@ -3,18 +3,18 @@ import type { OrderedValues } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
 import type { FindModel } from '../check/model-check.js';
-import type { AttributesLease } from '../facts/device-cache.js';
+import type { AttributesLease } from '../attributes/device-cache.js';
 import type { MuteTable } from '../mutes/mute-table.js';
 import type { QueueHost } from '../receivers/stored-queue.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
-import type { ChangeQueryResult } from './change-questions.js';
+import type { ChangeQueryResult } from './change-queries.js';
 import type { Uptime } from '../../devices/api/uptime.js';
-import type { RetainedRecords } from '../../../state/placement/api/spared-records.js';
+import type { RetainedRecords } from '../../../state/placement/api/retained-records.js';
 
 /** The services that a node provides to rules with state or with `with`. */
 export interface RuleHost {

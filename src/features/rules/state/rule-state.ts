@@ -4,7 +4,7 @@ import type { Clock } from '../../../base/clock.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { endsInTime } from '../../../base/time/waiting.js';
 import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.js';
-import { reportEnd } from '../facts/fact-names.js';
+import { reportEnd } from '../attributes/attribute-names.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';

@@ -1,4 +1,4 @@
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import type { Shape } from '../../../config/field.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';

@@ -1,4 +1,4 @@
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';

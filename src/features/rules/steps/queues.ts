@@ -1,7 +1,7 @@
 import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
 import type { RuleOutput } from '../api/rule-services.js';
 import type { FileField } from '../fields/file-field.js';
-import { OutputTracker } from '../kept-outputs.js';
+import { OutputTracker } from '../output-tracker.js';
 import type { StepTarget } from '../step-retries.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';

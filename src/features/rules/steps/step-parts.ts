@@ -3,7 +3,7 @@ import { ClusterError, type ErrorCode, readField } from '../../../base/errors.js
 import { waitFor } from '../../../base/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
-import { OutputTracker } from '../kept-outputs.js';
+import { OutputTracker } from '../output-tracker.js';
 import { countHop } from '../rule-hops.js';
 import { awaitTurnToAbort } from '../quota/stuck-work.js';
 

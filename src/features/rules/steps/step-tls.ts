@@ -1,4 +1,4 @@
-import { expectedOf } from '../../../config/faults.js';
+import { expectedOf } from '../../../config/field-errors.js';
 import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
 import type { RuleMessage } from '../api.js';
 import type { FileField } from '../fields/file-field.js';

@@ -4,10 +4,10 @@ import { readField } from '../../../base/errors.js';
 import { toClusterName } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceInfo } from '../../devices/api.js';
-import { eachSelected, findStateName, readLatest } from '../../devices/api/device-facts.js';
+import { eachSelected, findStateName, readLatest } from '../../devices/api/device-attributes.js';
 import { refToName } from '../../devices/api/device-names.js';
-import { findProducts, findVisibleDevice } from '../facts/device-topics.js';
-import { reportEnd } from '../facts/fact-names.js';
+import { findProducts, findVisibleDevice } from '../attributes/device-topics.js';
+import { reportEnd } from '../attributes/attribute-names.js';
 import type { DeviceFeed } from '../state/rule-host.js';
 
 /** Devices per page of the directory. A total fetches the values of all devices of a page concurrently. */

@@ -3,7 +3,7 @@ import { isLongInteger } from '../../../base/parse-json.js';
 import { findBusTenant, findTenant, tenantName, toClusterName } from '../../../base/tenant-names.js';
 import { countSteps, type Sliced } from '../../../base/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
-import { findGoodValues } from '../../devices/api/device-facts.js';
+import { findGoodValues } from '../../devices/api/device-attributes.js';
 import { findLabel } from '../../devices/api/device-names.js';
 import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report-order.js';
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';

@@ -15,7 +15,7 @@ import {
   corruptionKey,
   internalTable,
   readCorruptionRecord,
-} from './damage-note.js';
+} from './corruption-record.js';
 import { MemoryTable, recordBytes, type TableOwner } from './memory-table.js';
 import { StateReserve } from './state-reserve.js';
 import { UnstoredChanges } from './unstored-changes.js';

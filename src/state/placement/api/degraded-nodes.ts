@@ -2,7 +2,7 @@ import { findAddress } from '../../../base/address.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import { atGrid } from '../../../base/time/grid.js';
-import { healthOf } from '../../../host/concerns.js';
+import { healthOf } from '../../../host/node-health.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { findStoringMembers } from '../../../host/member-traits.js';

@@ -3,7 +3,7 @@ import type { FeatureHost } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';
 import type { PlacedRole } from '../api.js';
-import { claimsPath } from '../claim-text.js';
+import { claimsPath } from '../claim-json.js';
 import { placement } from '../feature.js';
 import { StoredFormat } from '../stored/stored-format.js';
 import { headTableOf, listRoleTables } from './stored-roles.js';

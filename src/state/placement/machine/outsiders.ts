@@ -1,5 +1,5 @@
 import type { MonotonicMs } from '../../../base/clock.js';
-import type { SlotEnd } from '../folder-contract.js';
+import type { SlotEnd } from '../data-directory-contract.js';
 import type { Source } from './slot-sources.js';
 
 /** The newest change of a slot on each outsider; `undefined` for one that has not responded. */

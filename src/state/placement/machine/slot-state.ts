@@ -1,5 +1,5 @@
 import type { MonotonicMs } from '../../../base/clock.js';
-import type { SlotEnd } from '../folder-contract.js';
+import type { SlotEnd } from '../data-directory-contract.js';
 import type { History } from './history.js';
 import type { OutsideEnds } from './outsiders.js';
 import type { PackedRecord } from './record-memory.js';

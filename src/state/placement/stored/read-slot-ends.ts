@@ -1,5 +1,5 @@
 import type { StateStore } from '../../../io/storage/state-store.js';
-import type { SlotEnd } from '../folder-contract.js';
+import type { SlotEnd } from '../data-directory-contract.js';
 import { metadataKey, StoredFormat, strictKey } from './stored-format.js';
 
 /**

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
-import type { WarningLog } from '../../../base/fault-log.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { WarningLog } from '../../../base/warning-log.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { RoleView } from '../role-view.js';

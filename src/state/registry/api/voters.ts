@@ -1,4 +1,4 @@
-export type { VoterStatus } from '../machine/answers.js';
+export type { VoterStatus } from '../machine/responses.js';
 export type { NodeRegistry, Voters } from '../node-registry.js';
 
 /**

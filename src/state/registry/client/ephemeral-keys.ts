@@ -1,6 +1,6 @@
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { retryUntilAborted } from './waiting.js';
+import { retryUntilAborted } from './retry-until-aborted.js';
 
 const restoreConcurrency = 64;
 

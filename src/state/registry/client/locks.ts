@@ -12,7 +12,7 @@ import type { Leader, LockOptions, RegistryLock, RegistrySession } from '../api.
 import type { ClientContext } from './client-context.js';
 import { HeldLock } from './held-lock.js';
 import { QueuePlace } from './queue-place.js';
-import { retryUntilAborted, retryMs } from './waiting.js';
+import { retryUntilAborted, retryMs } from './retry-until-aborted.js';
 import { nameToPath } from '../api/registry-checks.js';
 import { applyEvent, watchPath } from './watch-path.js';
 import { findGivenMs } from '../../../config/given-time.js';

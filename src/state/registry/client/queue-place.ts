@@ -4,7 +4,7 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RegistryEntry, RegistryListing, RegistryWrite } from '../api/registry-backend.js';
 import type { RegistrySession } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { retryUntilAborted, retryMs } from './waiting.js';
+import { retryUntilAborted, retryMs } from './retry-until-aborted.js';
 
 /**
  * One waiter's position in the queue of a lock, stored as an ephemeral key. The oldest key in the queue holds the lock,

@@ -32,7 +32,7 @@ import type {
 import type { ClientContext } from './client-context.js';
 import { EphemeralKeys } from './ephemeral-keys.js';
 import { guardBackend } from './guarded-backend.js';
-import { UserLocks } from './lent-locks.js';
+import { UserLocks } from './user-locks.js';
 import { Locks } from './locks.js';
 import { type NodeMetadata, ServiceDirectory } from './service-directory.js';
 import { SessionManager } from './session-manager.js';

@@ -6,7 +6,7 @@ import { sleep } from '../../../base/time/waiting.js';
 import type { RegistrySession, RegistryState } from '../api.js';
 import type { ClientContext } from './client-context.js';
 import { TimedSession } from './timed-session.js';
-import { retryMs } from './waiting.js';
+import { retryMs } from './retry-until-aborted.js';
 
 export interface SessionManagerOptions {
   readonly sessionMs: number;

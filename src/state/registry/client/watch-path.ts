@@ -7,7 +7,7 @@ import { retryPauseMs } from '../../../base/time/retry.js';
 import type { ChangeFollower, RegistryEntry } from '../api/registry-backend.js';
 import type { RegistryEvent } from '../api.js';
 import type { ClientContext } from './client-context.js';
-import { retryMs } from './waiting.js';
+import { retryMs } from './retry-until-aborted.js';
 import { checkRoot } from '../api/registry-checks.js';
 
 /**

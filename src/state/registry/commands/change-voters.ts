@@ -2,7 +2,7 @@ import { addressToText, findAddress } from '../../../base/address.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { CommandRuntime } from '../../../host/commands/command.js';
 import { slowVotersHint } from '../api/voters.js';
-import type { VoterStatus } from '../machine/answers.js';
+import type { VoterStatus } from '../machine/responses.js';
 
 /** Reads and changes the set of voters, either directly or through the console. */
 export interface VoterAdmin {

@@ -3,7 +3,7 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { NodeCommandRuntime } from '../../../host/commands/command.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
-import type { LockState, LockHandle } from '../client/lent-locks.js';
+import type { LockState, LockHandle } from '../client/user-locks.js';
 import { TimedSession } from '../client/timed-session.js';
 import type { CommandLock, LockSource } from './run-locked.js';
 

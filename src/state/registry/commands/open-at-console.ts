@@ -4,7 +4,7 @@ import { eachPage, type Rows } from '../../../host/operations/paging.js';
 import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
 import type { RegistryEntry, RegistryListing } from '../api/registry-backend.js';
 import type { CopySource } from '../client/copy-registry.js';
-import type { VoterStatus } from '../machine/answers.js';
+import type { VoterStatus } from '../machine/responses.js';
 import type { VoterAdmin } from './change-voters.js';
 
 /** The registry operations that are also available through the console's HTTP API. */

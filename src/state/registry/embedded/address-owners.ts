@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
-import { fetchStatus } from './ask-status.js';
+import { fetchStatus } from './fetch-status.js';
 import type { VoterDeps } from './voter-deps.js';
 
 /**

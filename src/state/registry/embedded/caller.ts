@@ -2,7 +2,7 @@ import { ByteWriter } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
 import { type ClusterError, withoutCode } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import { type VoterResponse, writeResponse } from '../machine/answers.js';
+import { type VoterResponse, writeResponse } from '../machine/responses.js';
 import type { KeyStore } from '../machine/key-store.js';
 import type { Query } from '../machine/requests.js';
 import type { RegistryListing } from '../api/registry-backend.js';

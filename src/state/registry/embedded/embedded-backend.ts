@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
-import type { Result } from '../machine/answers.js';
+import type { Result } from '../machine/responses.js';
 import { sessionId } from '../machine/replicated-state.js';
 import type { Query } from '../machine/requests.js';
 import type {

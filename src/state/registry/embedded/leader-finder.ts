@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.js';
-import { type VoterResponse, decodeResponses, type VoterStatus } from '../machine/answers.js';
+import { type VoterResponse, decodeResponses, type VoterStatus } from '../machine/responses.js';
 import { encodeQueries } from '../machine/requests.js';
 import type { Channel, DialChannel } from './channel.js';
 

@@ -1,10 +1,10 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError, type ErrorCode } from '../../../base/errors.js';
 import { entryBytesMax, votersMax } from '../machine/raft/raft-entry.js';
-import type { VoterStatus } from '../machine/answers.js';
+import type { VoterStatus } from '../machine/responses.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
 import { AddressOwners } from './address-owners.js';
-import { fetchStatus } from './ask-status.js';
+import { fetchStatus } from './fetch-status.js';
 import { Caller } from './caller.js';
 import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
 import { openVoter } from './open-voter.js';

@@ -2,7 +2,7 @@ import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { atGrid, nextOnGrid } from '../../../base/time/grid.js';
-import type { VoterResponse, Result } from '../machine/answers.js';
+import type { VoterResponse, Result } from '../machine/responses.js';
 import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
 import type { ChangeFollower } from '../api/registry-backend.js';
 import { slowVotersHint } from '../api/voters.js';

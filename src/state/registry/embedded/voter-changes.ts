@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { type Voter, votersMax } from '../machine/raft/raft-entry.js';
 import type { RaftMachine } from '../machine/raft/raft-machine.js';
 import type { Query } from '../machine/requests.js';
-import { fetchStatus } from './ask-status.js';
+import { fetchStatus } from './fetch-status.js';
 import type { Caller } from './caller.js';
 import type { VoterDeps } from './voter-deps.js';
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';
 

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
-import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-check.js';
+import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-scrubber.js';
 import type { Log, LogRecord } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { checkpointRecords, type VoterData } from './voter-records.js';

@@ -1,4 +1,4 @@
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import type { Variables } from '../../../config/field.js';
 import { read } from '../../../config/read.js';
 import { findSpelling, simplify } from '../../../config/similar-names.js';

@@ -1,5 +1,5 @@
 /** Compatibility with nodes up to release 23bcc59, which do not resolve variables in secrets. */
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { isPlainSecret } from '../../../config/secret-text.js';
 import { simplify } from '../../../config/similar-names.js';
 import { findYamlLimits } from '../../../config/yaml-limits.js';

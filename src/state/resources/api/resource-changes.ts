@@ -1,8 +1,8 @@
 import { call } from '../../../cluster/rpc/contract.js';
-import { isRecord } from '../../../config/faults.js';
+import { isRecord } from '../../../config/field-errors.js';
 import { map, text } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
-import { callWire } from '../../../host/operations/ask-nodes.js';
+import { callWire } from '../../../host/operations/call-nodes.js';
 import { optional } from '../../../host/operations/inputs.js';
 import type { Requester, OperationRequest } from '../../../host/operations/operation-request.js';
 import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';

@@ -9,9 +9,9 @@ import type {
   ResourceInfo,
   ResourceRevision,
 } from '../api.js';
-import { type Concern, listNames, mergeWeakPoints } from '../../../host/concerns.js';
+import { type Concern, listNames, mergeWeakPoints } from '../../../host/node-health.js';
 import { mergeLags } from '../../../host/lag.js';
-import { describeLosses } from '../api/loss-texts.js';
+import { describeLosses } from '../api/describe-losses.js';
 
 /** If more resources, warnings or lags than this have the same message, they share one line. */
 const repeatsMax = 3;

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../base/errors.js';
-import { listNames } from '../../../host/concerns.js';
+import { listNames } from '../../../host/node-health.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { RegistryWrite } from '../../registry/api/registry-backend.js';
 import { registry } from '../../registry/feature.js';

@@ -1,7 +1,7 @@
 import { tenantTurnsOf, type WaitCause } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../base/assert.js';
 import { ClusterError } from '../../../base/errors.js';
-import { type Concern, healthOf, listNames } from '../../../host/concerns.js';
+import { type Concern, healthOf, listNames } from '../../../host/node-health.js';
 import { registry } from '../../registry/feature.js';
 import type { ResourceCommit } from '../api.js';
 import { resourceService } from '../api/resource-changes.js';

@@ -4,7 +4,7 @@ import { timeToText } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/log-text.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
-import type { MissingNode } from '../../../host/operations/ask-nodes.js';
+import type { MissingNode } from '../../../host/operations/call-nodes.js';
 import { flag, optional, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
 import { defineOperation } from '../../../host/operations/operation.js';
 import { notForTenants, unchanged } from '../../../host/operations/tenant-call.js';

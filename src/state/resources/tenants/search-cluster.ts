@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../../host/feature.js';
-import { callEachNode, type NodeResponses } from '../../../host/operations/ask-nodes.js';
+import { callEachNode, type NodeResponses } from '../../../host/operations/call-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.js';
 import { lostNodesPath } from '../../registry/api/lost-nodes.js';
 import { registry } from '../../registry/feature.js';

@@ -6,7 +6,7 @@ import { ClusterError } from '../../../base/errors.js';
 import { checkInteger, optionError } from '../../../base/option-checks.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { usageOf } from '../../../host/node-usage.js';
-import type { MissingNode } from '../../../host/operations/ask-nodes.js';
+import type { MissingNode } from '../../../host/operations/call-nodes.js';
 import { countRows } from '../../../host/operations/paging.js';
 import { type QuotaUse, tenantQuotas } from '../../../host/tenant-part.js';
 import { callTenantNodes, type TenantResponses } from './search-cluster.js';

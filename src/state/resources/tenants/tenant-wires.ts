@@ -3,7 +3,7 @@ import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { AuditEntry } from '../../../host/audit-store.js';
 import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
-import type { MissingNode } from '../../../host/operations/ask-nodes.js';
+import type { MissingNode } from '../../../host/operations/call-nodes.js';
 import type { Rows } from '../../../host/operations/paging.js';
 import type { QuotaUse } from '../../../host/tenant-part.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';

@@ -1,6 +1,6 @@
 import type { UsageMeter } from '../../../cluster/access/usage-meter.js';
 import { readField } from '../../../base/errors.js';
-import { WarningLog } from '../../../base/fault-log.js';
+import { WarningLog } from '../../../base/warning-log.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';

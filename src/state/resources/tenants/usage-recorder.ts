@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
-import { WarningLog } from '../../../base/fault-log.js';
-import { nodesOf } from '../../../host/operations/ask-nodes.js';
+import { WarningLog } from '../../../base/warning-log.js';
+import { nodesOf } from '../../../host/operations/call-nodes.js';
 import { devicesItemType } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';
 import { resourceService } from '../api/resource-changes.js';

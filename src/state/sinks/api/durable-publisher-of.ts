@@ -1,4 +1,4 @@
-import { replicationOptionOf } from '../../../host/copies.js';
+import { replicationOptionOf } from '../../../host/replication-factor.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import type { Sinks } from '../api.js';

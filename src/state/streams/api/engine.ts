@@ -8,7 +8,7 @@ export { ConsumedEvent } from '../consumers/consumed-event.js';
 export { toSettings } from '../consumers/consumer-options.js';
 export { cleanedFileBytes } from '../definition.js';
 export type { HostedStream } from '../hosted-stream.js';
-export { type LogGeneration, singleGeneration } from '../lives/log-lives.js';
+export { type LogGeneration, singleGeneration } from '../generations/log-generations.js';
 export type { LocalStreams } from '../local-streams.js';
 export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.js';
 export { type RecordHead, RecordHeadReader, writeRecordHead } from '../machine/record-head.js';

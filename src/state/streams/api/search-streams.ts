@@ -2,7 +2,7 @@ import type { FeatureHost, FeatureRef } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { registry } from '../../registry/feature.js';
-import { partitionOf } from '../keeping.js';
+import { partitionOf } from '../replication-settings.js';
 import type { NodeStreams } from '../node-streams.js';
 import { strictStreamsPath } from './strict-replicas.js';
 

@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/logger.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import { waitFor } from '../../../base/time/waiting.js';
-import type { NodeHealth } from '../../../host/concerns.js';
+import type { NodeHealth } from '../../../host/node-health.js';
 import { type ConsumerEffects, ConsumerMachine, type ConsumerState } from '../machine/consumer-machine.js';
 import {
   bytesToConsumerState,

@@ -3,7 +3,7 @@ import { ClusterError, type ErrorCode } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { retryPauseMs } from '../../../base/time/retry.js';
 import type { StreamEvent } from '../api.js';
-import type { LocalMember } from './alone-turns.js';
+import type { LocalMember } from './exclusive-turns.js';
 import { consumerSubject } from './consumer-options.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToSlices, countBytes } from '../reading/cut-batches.js';

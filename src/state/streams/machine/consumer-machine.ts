@@ -1,7 +1,7 @@
 import { assert } from '../../../base/assert.js';
 import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
-import { RetryHeap } from './rest-heap.js';
+import { RetryHeap } from './retry-heap.js';
 import { createWorkItem, FlightList, type WorkItem, WorkList } from './work-list.js';
 
 /** Limits and times of a consumer. */

@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { Sinks } from '../../sinks/api.js';
-import { RetryingTable } from '../patient-table.js';
+import { RetryingTable } from '../retrying-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
 /**

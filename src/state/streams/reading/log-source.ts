@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Chunk } from '../machine/chunk.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
-import type { LogGenerations } from '../lives/log-lives.js';
+import type { LogGenerations } from '../generations/log-generations.js';
 import type { StartPoint } from './start-point.js';
 import type { ChunkSource, ReadRequest } from '../stream-host.js';
 import type { StreamCounts } from '../stream-counts.js';

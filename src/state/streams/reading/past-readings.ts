@@ -1,5 +1,5 @@
 import type { StreamGap } from '../api.js';
-import { findGenerationFork, type LogGeneration } from '../lives/log-lives.js';
+import { findGenerationFork, type LogGeneration } from '../generations/log-generations.js';
 import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
 
 /** The range of sequences that one reading has returned, and the log generations (`lives`) from which they came. */

@@ -4,7 +4,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { DeviceGateway } from '../../../features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../features/devices/gateway/json-protocol.js';
-import { requestHandlersOf } from '../../../features/devices/gateway/node-answers.js';
+import { requestHandlersOf } from '../../../features/devices/gateway/request-handlers.js';
 import { SessionTable } from '../../../features/devices/session/session-table.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import { productsOf } from '../../../features/devices/api/node-products.js';

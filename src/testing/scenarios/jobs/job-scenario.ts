@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import { sleep } from '../../../base/time/waiting.js';
-import { retryUntilAborted } from '../../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.js';
 import type { DefinedJob, JobRun } from '../../../features/jobs/api.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { RegistryBackend, RegistryContext } from '../../../state/registry/api/registry-backend.js';

@@ -8,7 +8,7 @@ import { quietEdge } from '../../sim-network-faults.js';
 import { MembershipChecker, type MembershipRule, membershipRules } from './membership-checker.js';
 import { type Disturbance, drawPlan, type MembershipPlan } from './membership-plan.js';
 import { SimMembers } from './sim-members.js';
-import { type WatchedMembership, watchedOf } from './watched.js';
+import { type WatchedMembership, watchedOf } from './watched-membership.js';
 
 /** Options of a run besides its seed. */
 export interface MembershipRunOptions {

@@ -1,6 +1,6 @@
 import { hashBytes } from '../../../base/hash.js';
 import type { Member } from '../../../cluster/membership/api.js';
-import type { WatchedMembership } from './watched.js';
+import type { WatchedMembership } from './watched-membership.js';
 
 /** The metadata that a member announced about itself, valid from `incarnation` on. */
 interface Statement {

@@ -5,9 +5,9 @@ import { RegistryClient } from '../../../state/registry/client/registry-client.j
 import { EmbeddedBackend } from '../../../state/registry/embedded/embedded-backend.js';
 import { RegistryServer } from '../../../state/registry/embedded/registry-server.js';
 import type { VoterDriver } from '../../../state/registry/embedded/voter-driver.js';
-import { NodeHealth } from '../../../host/concerns.js';
+import { NodeHealth } from '../../../host/node-health.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { openDataDirectory } from '../../../io/storage/data-folder.js';
+import { openDataDirectory } from '../../../io/storage/data-directory.js';
 import { seededSecrets } from '../../sim-cluster.js';
 import { SimNetwork } from '../../sim-network.js';
 import { Simulator } from '../../simulator.js';

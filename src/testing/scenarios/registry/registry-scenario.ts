@@ -1,7 +1,7 @@
 import { must } from '../../../base/assert.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { pickRandom, type Random } from '../../../base/random.js';
-import { retryUntilAborted } from '../../../state/registry/client/waiting.js';
+import { retryUntilAborted } from '../../../state/registry/client/retry-until-aborted.js';
 import { healthyDisk } from '../../sim-disk.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 import { RegistryLab } from './registry-lab.js';

@@ -1,7 +1,7 @@
 import { assert, must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { compileRules } from '../../../features/rules/rule-compiler.js';
-import { combineRuleFileErrors } from '../../../features/rules/rule-fault.js';
+import { combineRuleFileErrors } from '../../../features/rules/rule-file-error.js';
 import type { CompiledRule } from '../../../features/rules/rule-reader.js';
 import type { RuleRunner } from '../../../features/rules/rule-runner.js';
 import type { RuleHost } from '../../../features/rules/state/rule-host.js';

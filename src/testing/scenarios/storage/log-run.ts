@@ -6,7 +6,7 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { CleanedRecords, Durability, Log, LogOptions, LogReader } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
-import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-folder.js';
+import { type DataDirectory, openDataDirectory } from '../../../io/storage/data-directory.js';
 import { type SimOutcome, toOutcome } from '../../sim-scenario.js';
 import { Simulator } from '../../simulator.js';
 import { SimHost } from '../../simulator-host.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.js';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import { addsUp } from '../../../../src/testing/scenarios/bridges/bridge-checker.js';
-import type { EndRig } from '../ends/end-rig.js';
+import type { EndRig } from '../connectors/connector-rig.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { EndRig } from '../ends/end-rig.js';
+import { EndRig } from '../connectors/connector-rig.js';
 import { checkContract } from './contract.js';
 
 interface Posted {

@@ -1,5 +1,5 @@
-import { EndRig } from '../ends/end-rig.js';
-import { FakeRocketmq } from '../ends/fake-rocketmq.js';
+import { EndRig } from '../connectors/connector-rig.js';
+import { FakeRocketmq } from '../connectors/fake-rocketmq.js';
 import { checkContract } from './contract.js';
 
 describe('a bridge to a fake RocketMQ proxy @slow', () => {

@@ -8,7 +8,7 @@ import {
   AuthorizerPermissions,
   type Authorizer,
   type AuthorizerDecision,
-} from '../../../../src/features/broker/access/asked-rights.js';
+} from '../../../../src/features/broker/access/authorizer-permissions.js';
 import { BrokerFixture, leave, message } from '../broker-fixture.js';
 import type { RawClient } from '../gateway/mqtt-fixture.js';
 

@@ -8,7 +8,7 @@ import { nameToRef, refToName } from '../../../../src/features/devices/directory
 import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
 import { devicesContract } from '../../../../src/features/devices/operations.js';
 import type { Devices } from '../../../../src/features/devices/api.js';
-import { addProduct } from '../wanted/wanted-fixture.js';
+import { addProduct } from '../desired/desired-fixture.js';
 import { collect, startFleet, watchTopics } from './fleet-fixture.js';
 
 describe('the device directory', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 

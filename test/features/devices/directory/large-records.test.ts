@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
-import { CommandQueue } from '../../../../src/features/devices/directory/kept/kept-commands.js';
+import { CommandQueue } from '../../../../src/features/devices/directory/queued/command-queue.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 

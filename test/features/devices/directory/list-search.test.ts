@@ -8,10 +8,10 @@ import { matches, type ScopedQuery } from '../../../../src/features/devices/dire
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
-import { DesiredReconciler } from '../../../../src/features/devices/wanted/wanted-records.js';
+import { DesiredReconciler } from '../../../../src/features/devices/desired/desired-reconciler.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
-import { addProduct, Thing } from '../wanted/wanted-fixture.js';
+import { addProduct, Thing } from '../desired/desired-fixture.js';
 import { startFleet } from './fleet-fixture.js';
 
 const products = ['p', 'p-2', 'Valve', 'tenant--acme.p', 'tenant--acme-2.p'];

@@ -3,7 +3,7 @@ import { readField } from '../../../../src/base/errors.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { createTimeFinder } from '../../../../src/features/devices/models/own-time.js';
+import { createTimeFinder } from '../../../../src/features/devices/models/device-time.js';
 import { readProductInSlices } from '../../../../src/features/devices/models/read-product.js';
 import { DeviceSite } from '../../broker/devices/device-site.js';
 import { watchTopics } from '../directory/fleet-fixture.js';

@@ -5,7 +5,7 @@ import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { readField } from '../../../../src/base/errors.js';
 import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { EdgePair } from '../edge-pair.js';
 
 /** A hub with 500 kB for the positions of each edge, and the three calls by which its edge can name a position. */

@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import type { Quotas } from '../../../../src/cluster/access/machine/quotas.js';
 import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { EdgePair } from '../edge-pair.js';
 
 async function start(quotas: Quotas): Promise<EdgePair> {

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { eventually } from '../../../integration/process-fixture.js';
-import { EndRig } from '../../bridges/ends/end-rig.js';
+import { EndRig } from '../../bridges/connectors/connector-rig.js';
 
 describe('a history in a stand-in for a current ClickHouse', () => {
   const rig = new EndRig({ registry: true });

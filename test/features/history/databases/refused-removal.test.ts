@@ -8,7 +8,7 @@ import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import type { HistoryEntry } from '../../../../src/features/history/api.js';
 import type { HistoryDatabase, Reading } from '../../../../src/features/history/databases/history-database.js';
 import { systems } from '../../../../src/features/history/databases/run-database-store.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 

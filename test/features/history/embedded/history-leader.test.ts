@@ -7,7 +7,7 @@ import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import { streams } from '../../../../src/state/streams/feature.js';

@@ -5,7 +5,7 @@ import type { HistoryCompleteness } from '../../../../src/features/history/api.j
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import type { HistoryStore, NamedStore } from '../../../../src/features/history/history-store.js';
-import { HistoryQueries } from '../../../../src/features/history/query/history-answers.js';
+import { HistoryQueries } from '../../../../src/features/history/query/history-queries.js';
 import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios/history/sim-history.js';
 import { LoneHistory } from './lone-history.js';
 

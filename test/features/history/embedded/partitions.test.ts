@@ -8,7 +8,7 @@ import { findDevicePartition } from '../../../../src/features/history/embedded/p
 import { shareMetrics, createStoreMetrics } from '../../../../src/features/history/embedded/store-metrics.js';
 import type { HistoryOptions } from '../../../../src/features/history/options.js';
 import { SimHistoryCounts } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { streams } from '../../../../src/state/streams/feature.js';

@@ -4,7 +4,7 @@ import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { move } from '../../../../src/features/history/query/corrections.js';
 import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { askStore } from '../ask-store.js';
+import { askStore } from '../query-store.js';
 import { NaiveStore } from '../naive-store.js';
 import { collect } from '../store-contract.js';
 import { allAggregates, allTimes, LoneHistory } from './lone-history.js';

@@ -3,7 +3,7 @@ import { must } from '../../../../src/base/assert.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.js';
 import { neverCancelled } from '../../../../src/testing/scenarios/history/sim-history.js';
-import { askStore } from '../ask-store.js';
+import { askStore } from '../query-store.js';
 import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 

@@ -3,7 +3,7 @@ import { SeededRandom } from '../../../../src/base/random.js';
 import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
 import type { StoreQuery, StoreSelection } from '../../../../src/features/history/history-store.js';
 import type { Summary } from '../../../../src/features/history/machine/summary.js';
-import { askStore, type StoreQuestion } from '../ask-store.js';
+import { askStore, type StoreQuestion } from '../query-store.js';
 import { LoneHistory } from '../embedded/lone-history.js';
 import { calculateRange, drawMeter, listDueNotes } from '../meter-samples.js';
 import { NaiveStore } from '../naive-store.js';

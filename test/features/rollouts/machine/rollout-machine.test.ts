@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/base/assert.js';
 import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
-import type { DeviceSnapshot, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
+import type { DeviceSnapshot, SendOutcome } from '../../../../src/features/rollouts/machine/firmware-status.js';
 import {
   countWaves,
   createHead,

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { fieldExamples, ruleExample } from '../../../../src/features/rules/check/field-examples.js';
 import { findHint } from '../../../../src/features/rules/check/rule-hints.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError, type RuleFault } from '../../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError, type RuleFault } from '../../../../src/features/rules/rule-file-error.js';
 import type { ThingModel } from '../../../../src/features/devices/api/product.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 

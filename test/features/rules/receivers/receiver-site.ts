@@ -1,4 +1,4 @@
-import { type Concern, healthOf } from '../../../../src/host/concerns.js';
+import { type Concern, healthOf } from '../../../../src/host/node-health.js';
 import type { HttpResponse } from '../../../../src/features/rules/api/rule-services.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';

@@ -7,7 +7,7 @@ import {
   type ReceiverSettings,
 } from '../../../../src/features/rules/receivers/receiver-settings.js';
 import { sendNotice } from '../../../../src/features/rules/receivers/send-notice.js';
-import { createDryRunServices } from '../../../../src/features/rules/trial/trial-services.js';
+import { createDryRunServices } from '../../../../src/features/rules/dry-run/dry-run-services.js';
 import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
 import { finishNow } from '../../../../src/base/time/slices.js';

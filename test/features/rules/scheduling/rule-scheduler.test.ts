@@ -11,7 +11,7 @@ import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import type { SinkClaim, Sinks } from '../../../../src/state/sinks/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from '../state/local-rule.js';
-import { outputsOf } from '../trial-fixture.js';
+import { outputsOf } from '../dry-run-fixture.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 /** Its loops need more steps than `expressionStepsMax` below, and few enough for a fast test. */

@@ -15,7 +15,7 @@ import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
-import { outputsOf } from '../trial-fixture.js';
+import { outputsOf } from '../dry-run-fixture.js';
 import { head, LocalRule } from './local-rule.js';
 
 const minute = 60_000;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { defineService } from '../../../../src/cluster/rpc/contract.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';

@@ -6,7 +6,7 @@ import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-al
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
-import { NodeHealth, healthOf } from '../../../../src/host/concerns.js';
+import { NodeHealth, healthOf } from '../../../../src/host/node-health.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { head, LocalRule } from './local-rule.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
 import { createTimedProtocol, SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { startFleet } from '../../devices/directory/fleet-fixture.js';

@@ -13,7 +13,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 import { toEvent } from '../machine/machine-fixture.js';
 import { SimRules, yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { head } from '../state/local-rule.js';
-import { outputsOf } from '../trial-fixture.js';
+import { outputsOf } from '../dry-run-fixture.js';
 
 const leak = `${head}alarm: { raise: value }\n`;
 const notify = (more = ''): string =>

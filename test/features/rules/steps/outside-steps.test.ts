@@ -9,7 +9,7 @@ import { startRules } from '../../../../src/features/rules/node-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { readNamedBlock } from '../../../docs/snippets.js';
 import { runRuleText } from '../cluster-rules.js';
-import { outputsOf } from '../trial-fixture.js';
+import { outputsOf } from '../dry-run-fixture.js';
 import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.js';
 
 describe('steps that call other servers', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
-import { formatRuleFileError } from '../../../../src/features/rules/rule-fault.js';
+import { formatRuleFileError } from '../../../../src/features/rules/rule-file-error.js';
 import { RuleMonitor } from '../../../../src/features/rules/rule-monitor.js';
 import type { KeyedRule } from '../../../../src/features/rules/state/keyed-rule.js';
 import type { DeviceFeed } from '../../../../src/features/rules/state/rule-host.js';
@@ -15,7 +15,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 import { publish, TenantSite } from '../../../cluster/access/tenant-site.js';
 import { startFleet } from '../../devices/directory/fleet-fixture.js';
 import { runRuleText } from '../cluster-rules.js';
-import { outputsOf } from '../trial-fixture.js';
+import { outputsOf } from '../dry-run-fixture.js';
 
 const topicOf = (id: string): string => `/device/p/${id}/message/property/report`;
 const head = `name: r\nfrom: ${topicOf('{device}')}\n`;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { DataDirectory } from '../../../../src/io/storage/data-folder.js';
+import type { DataDirectory } from '../../../../src/io/storage/data-directory.js';
 import { collectGarbage } from '../../../collect-garbage.js';
 import { openRealFolder } from '../real-folder.js';
 

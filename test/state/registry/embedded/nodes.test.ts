@@ -11,7 +11,7 @@ import {
   ProcessMetrics,
   type RegistryEvent,
 } from '../../../../src/index.js';
-import { fetchStatus, awaitStatus } from '../../../../src/state/registry/embedded/ask-status.js';
+import { fetchStatus, awaitStatus } from '../../../../src/state/registry/embedded/fetch-status.js';
 import { SimCluster } from '../../../../src/testing/index.js';
 import { startVoters } from './voter-cluster.js';
 

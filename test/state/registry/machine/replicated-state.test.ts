@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { ByteWriter } from '../../../../src/base/bytes.js';
-import { type VoterResponse, decodeResponses, writeResponse } from '../../../../src/state/registry/machine/answers.js';
+import {
+  type VoterResponse,
+  decodeResponses,
+  writeResponse,
+} from '../../../../src/state/registry/machine/responses.js';
 import { isWithin } from '../../../../src/state/registry/machine/key-tree.js';
 import { type Outcome, ReplicatedState, stateLimits } from '../../../../src/state/registry/machine/replicated-state.js';
 import {

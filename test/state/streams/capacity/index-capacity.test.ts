@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/base/logger.js';
-import { NodeHealth } from '../../../../src/host/concerns.js';
+import { NodeHealth } from '../../../../src/host/node-health.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.js';
 import { IndexTable } from '../../../../src/state/streams/capacity/index-table.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { firstValueFrom, from } from 'rxjs';
 import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import { sleep } from '../../../../src/base/time/waiting.js';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import type { NodeOptions } from '../../../../src/index.js';
 import type { EventStream } from '../../../../src/state/streams/api.js';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';

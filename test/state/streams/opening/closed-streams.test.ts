@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { healthOf } from '../../../../src/host/concerns.js';
+import { healthOf } from '../../../../src/host/node-health.js';
 import { healthyDisk } from '../../../../src/testing/sim-disk.js';
 import type { StreamDefinition } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';

@@ -1,5 +1,5 @@
 import type { Member, MemberEvent } from '../../../../src/cluster/membership/api.js';
-import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched.js';
+import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.js';
 import { MembershipChecker } from '../../../../src/testing/scenarios/membership/membership-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 

@@ -11,7 +11,7 @@ import {
   ruleOf,
 } from '../../../../src/testing/scenarios/membership/membership-run.js';
 import { membershipScenario } from '../../../../src/testing/scenarios/membership/membership-scenario.js';
-import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched.js';
+import type { WatchedMembership } from '../../../../src/testing/scenarios/membership/watched-membership.js';
 
 /** Failures of long searches, by what was wrong then. */
 const onceBroken: readonly { readonly seed: number; readonly was: string }[] = [

@@ -7,9 +7,9 @@ import {
   ownCondition,
   setOwnCondition,
 } from '../../../../web/views/rules/rule-guard.js';
-import { YamlCursor } from '../../../../web/views/rules/spot.js';
+import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
 import { addWindow, detachAlarmFromWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.js';
-import { outputsOf } from '../../../features/rules/trial-fixture.js';
+import { outputsOf } from '../../../features/rules/dry-run-fixture.js';
 
 const head = 'name: r\nfrom: /in/{device}\neach: device\n';
 const [t, p] = ['value.properties.t', 'value.properties.p'];

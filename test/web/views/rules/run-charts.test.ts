@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { PastAlarm, PastRun } from '../../../../src/features/rules/trial/past-answers.js';
+import type { PastAlarm, PastRun } from '../../../../src/features/rules/dry-run/past-results.js';
 import { runToCharts } from '../../../../web/views/rules/run-charts.js';
 
 function toAlarm(difference: PastAlarm['difference'], raisedMs: number): PastAlarm {

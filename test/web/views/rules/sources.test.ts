@@ -7,7 +7,7 @@ import {
   sourceToPattern,
   defaultKeyOf,
 } from '../../../../web/views/rules/sources.js';
-import { YamlCursor } from '../../../../web/views/rules/spot.js';
+import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
 
 const number = { type: 'number' } as const;
 const boiler = {

@@ -20,7 +20,7 @@ import {
   type UnauthenticatedConnection,
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
-} from '../../../../io/transport/stranger-limit.js';
+} from '../../../../io/transport/unauthenticated-limit.js';
 
 /** The settings of a network component. They can change while it runs, so they are read on each use. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {

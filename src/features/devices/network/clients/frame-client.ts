@@ -13,7 +13,7 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.js';
 import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 /** A transport that carries whole frames to and from one peer. */
 export interface FrameWire {

@@ -7,7 +7,7 @@ import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 /** Serves one transport on accepted connections, and counts them in the counter `connections`. */
 export interface ConnectionService {

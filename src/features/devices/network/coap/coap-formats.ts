@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { TransportMessage } from '../../api/device.js';
 import { valueToCbor } from '../../formats/cbor.js';

@@ -7,7 +7,7 @@ import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 /** Max pipelined requests of one connection that await their responses. */
 export const pipelinedMax = 64;

@@ -18,7 +18,7 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
 import { findQuery, HttpFront, pipelinedMax, readCredentials, rejectConnection } from './http-front.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 type ResponseSlot = NonNullable<TransportMessage['response']>;
 

@@ -10,7 +10,7 @@ import { type Credentials, credentialsToAttempt } from '../clients/request-clien
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, rejectConnection } from './http-front.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import { respondToPings, limitFrames } from '../../../../io/transport/websocket-limits.js';

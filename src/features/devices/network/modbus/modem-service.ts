@@ -3,7 +3,7 @@ import { after } from '../../../../base/clock.js';
 import { bytesToText } from '../../../../base/text.js';
 import { whenOverdue } from '../../../../base/time/when-overdue.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 import { type Accept, admitAll, type ComponentContext, pausedMessage } from '../clients/component-context.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { joinBytes } from '../framing/byte-window.js';

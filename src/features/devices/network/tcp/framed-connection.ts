@@ -4,7 +4,7 @@ import type { DisconnectReason, Framing } from '../../api/device.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import { Framer } from '../framing/framer.js';
-import type { UnauthenticatedConnection } from '../../../../io/transport/stranger-limit.js';
+import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 export interface FramedOptions {
   readonly framing: Framing;

@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { findOwn } from '../../models/document-field.js';
 import { isName } from '../payloads.js';
 import { type Config, EntityValues } from './entity-values.js';

@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { findNumber } from '../../../../config/read-leaf.js';
 import { ClusterError, withoutCode } from '../../../../base/errors.js';
 import { findOwn } from '../../models/document-field.js';

@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { ClusterError, withoutCode } from '../../../../base/errors.js';
 import { describeGiven } from '../../../../base/option-checks.js';
 import { bytesToText, textToBytes } from '../../../../base/text.js';

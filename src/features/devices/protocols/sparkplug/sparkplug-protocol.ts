@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { ClusterError, readField } from '../../../../base/errors.js';
 import { describeGiven, optionError } from '../../../../base/option-checks.js';
 import { textToBytes } from '../../../../base/text.js';

@@ -1,6 +1,6 @@
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 import { readField } from '../../../../base/errors.js';
-import type { FirmwareMetadata } from '../../api/service-questions.js';
+import type { FirmwareMetadata } from '../../api/service-requests.js';
 import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.js';
 import { findJsonBody, payloadError } from '../payloads.js';
 import type { Body } from './thingsboard-payloads.js';

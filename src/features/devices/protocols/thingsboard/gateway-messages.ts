@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
 import { ChildProducts } from '../child-products.js';

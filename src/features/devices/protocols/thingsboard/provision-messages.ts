@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { Decoded, DirectoryAnswer } from '../../api/device.js';
 import { provisionUser } from '../../api/login-pass.js';

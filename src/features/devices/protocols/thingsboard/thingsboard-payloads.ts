@@ -1,4 +1,4 @@
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { findNumber } from '../../../../config/read-leaf.js';
 import { bytesToText } from '../../../../base/text.js';
 import { findIsoTimeMs } from '../../../../base/time/epoch.js';

@@ -1,5 +1,5 @@
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
-import { isRecord } from '../../../../config/faults.js';
+import { isRecord } from '../../../../config/field-errors.js';
 import { emptyBytes } from '../../../../base/bytes.js';
 import { bytesToText } from '../../../../base/text.js';
 import type {

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Address } from '../../../../base/address.js';
 import { ClusterError, errorText, readField } from '../../../../base/errors.js';
-import { WarningLog } from '../../../../base/fault-log.js';
+import { WarningLog } from '../../../../base/warning-log.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import type { ServerListOptions } from '../../store-options.js';
 import { ServerList } from '../server-list.js';

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../../base/errors.js';
-import type { WarningLog } from '../../../../base/fault-log.js';
+import type { WarningLog } from '../../../../base/warning-log.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import { unavailable } from '../store-calls.js';
 import { pathsUpFrom, retainedTransactions, ZnodeMirror } from './znode-mirror.js';

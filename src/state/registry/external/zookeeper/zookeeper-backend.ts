@@ -1,5 +1,5 @@
 import { must } from '../../../../base/assert.js';
-import { WarningLog } from '../../../../base/fault-log.js';
+import { WarningLog } from '../../../../base/warning-log.js';
 import type { Unlisten } from '../../../../base/listeners.js';
 import { bytesToText } from '../../../../base/text.js';
 import { createSerializer } from '../../../../base/time/serializer.js';

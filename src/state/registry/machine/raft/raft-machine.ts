@@ -2,7 +2,7 @@ import { invariant } from '../../../../base/assert.js';
 import { emptyBytes } from '../../../../base/bytes.js';
 import { after, type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
 import type { Random } from '../../../../base/random.js';
-import { ElectionBackoff } from './election-patience.js';
+import { ElectionBackoff } from './election-backoff.js';
 import type { RaftEffects, RaftRules, RaftSnapshot, StoredVote } from './raft-effects.js';
 import type { RaftEntry, Voter } from './raft-entry.js';
 import { type FollowerContext, RaftFollower } from './raft-follower.js';

@@ -180,7 +180,7 @@ function toAddress(text: string): Address {
 async function loadModules(): Promise<void> {
   await import('../../../../../src/features/devices/gateway/device-gateway.js');
   await import('../../../../../src/features/devices/gateway/json-protocol.js');
-  await import('../../../../../src/features/devices/gateway/node-answers.js');
+  await import('../../../../../src/features/devices/gateway/request-handlers.js');
   await import('../../../../../src/features/devices/session/session-table.js');
   await import('../../../../../src/features/devices/listeners/listener-resource.js');
   await import('../../../../../src/features/devices/network/http/http-service.js');

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { WarningLog } from '../../../../../src/base/fault-log.js';
+import { WarningLog } from '../../../../../src/base/warning-log.js';
 import { silentLogger } from '../../../../../src/base/logger.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { writeHead } from '../../../../../src/state/registry/external/zookeeper/znode-records.js';

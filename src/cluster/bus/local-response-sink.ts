@@ -1,0 +1,30 @@
+import { type ErrorOrigin, toReceivedError } from '../../base/error-body.js';
+import type { ClusterError } from '../../base/errors.js';
+import type { ResponseSink } from './responses.js';
+import { toReceived } from '../../io/codec/data-codec.js';
+
+/**
+ * Converts the responses and errors of a local responder, so that the requester sees them as it would from another
+ * node.
+ */
+export class LocalResponseSink implements ResponseSink {
+  readonly #sink: ResponseSink;
+  readonly #origin: ErrorOrigin | undefined;
+  readonly #checkValues: boolean;
+
+  /** A bus without a cluster has no `origin`, and its errors pass through unchanged. */
+  constructor(sink: ResponseSink, origin: ErrorOrigin | undefined, checkValues: boolean) {
+    this.#sink = sink;
+    this.#origin = origin;
+    this.#checkValues = checkValues;
+  }
+
+  onResponse(value: unknown, headers: Readonly<Record<string, string>>): void {
+    this.#sink.onResponse(this.#checkValues ? toReceived(value) : value, headers);
+  }
+
+  onEnd(error: ClusterError | undefined): void {
+    const origin = this.#origin;
+    this.#sink.onEnd(error === undefined || origin === undefined ? error : toReceivedError(error, origin));
+  }
+}

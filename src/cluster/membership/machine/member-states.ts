@@ -1,0 +1,446 @@
+import { after, type MonotonicMs } from '../../../base/clock.js';
+import type { Member, MemberEvent } from '../api.js';
+import { isSameGeneration } from './catalogue.js';
+import type { SwimEffects } from './swim-effects.js';
+import { partToBytes } from './message-codec.js';
+import { incarnationMax } from './message-fields.js';
+import type { MemberStatesOwner } from './member-states-owner.js';
+import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.js';
+import type { Suspicion } from './suspicion.js';
+import type { SwimParts } from './swim-parts.js';
+import { isConfirmed, isExtended } from './verdict.js';
+
+/**
+ * Applies the SWIM state transitions to the member table. It takes the `alive`, `suspect`, `failed` and `left` updates
+ * of other nodes and the results of this node's probes, starts and ends suspicions, queues the resulting gossip, and
+ * emits member events. An accusation against this node is refuted with a higher incarnation.
+ *
+ * The state of a member is ordered by (epoch, incarnation, alive < suspect < failed < left) and only moves up, so
+ * updates may arrive in any order and more than once (SWIM, section 4.2). A failed or departed member stays as a
+ * tombstone for `tombstoneMs`. A higher epoch is a new generation of the member: a live old one is reported as
+ * `failed`, and the new one as `joined`.
+ *
+ * Differences from the paper:
+ * - A higher incarnation revives a failed member.
+ * - The incarnation of a tombstone grows too, so that an old `alive` never wins.
+ * - Another node's report that a member failed or left is not enough by itself; see `confirmDeath`.
+ */
+export class MemberStates {
+  readonly #parts: SwimParts;
+  readonly #owner: MemberStatesOwner;
+  /** By slot: the node that reported a member's `left`, while the report still needs a second source. */
+  readonly #reportedLeaves = new Map<number, string>();
+  #changedAt: MonotonicMs;
+
+  constructor(parts: SwimParts, owner: MemberStatesOwner, now: MonotonicMs) {
+    this.#parts = parts;
+    this.#owner = owner;
+    this.#changedAt = now;
+  }
+
+  /** When the set of live members last changed. */
+  get changedAt(): MonotonicMs {
+    return this.#changedAt;
+  }
+
+  /** When `tick` has work to do. */
+  get nextAt(): number {
+    return this.#parts.suspicions.nextAt;
+  }
+
+  /**
+   * Applies a member's statement about itself, received directly or relayed. A new member is gossiped on only if it
+   * came as an `alive` update, not in a sync response.
+   */
+  learn(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+    const { life, incarnation } = record;
+    const { table, self, options, counts, workQueue } = this.#parts;
+    if (life.name === self.life.name) {
+      this.#applyOwnRecord(now, record, out);
+      return;
+    }
+    const slot = table.findSlot(life.name);
+    if (slot < 0) {
+      if (table.liveCount + table.goneCount >= options.membersMax) counts['drop-table-full'] += 1;
+      else this.#admit(now, record, out);
+      return;
+    }
+    const known = table.generationOf(slot);
+    if (life.epoch < known.epoch) return;
+    if (life.epoch > known.epoch) {
+      if (this.#owner.isUnconfirmed(now, slot, record, out)) return;
+      this.#replace(now, slot, record, out);
+      return;
+    }
+    const knownIncarnation = table.incarnationOf(slot);
+    if (incarnation <= knownIncarnation) {
+      // Another node still considers a member alive that has failed here, so probe it before contradicting.
+      if (table.findStatus(slot) === 'failed' && incarnation === knownIncarnation) workQueue.queueProbe(slot);
+      if (table.findStatus(slot) === 'left') this.#spread(slot);
+      return;
+    }
+    this.#applyNewIncarnation(now, slot, record, out);
+  }
+
+  /** Applies another node's report that a member did not respond. */
+  suspect(now: MonotonicMs, message: SuspectMessage, out: SwimEffects): void {
+    const slot = this.#findSubject(now, 'suspect', message, out);
+    if (slot >= 0) this.#accuse(now, slot, message, out);
+  }
+
+  /** Records that this node's own probe of a member failed, or that the member's host refused a connection. */
+  accuse(now: MonotonicMs, slot: number, refused: boolean, out: SwimEffects): void {
+    const { table, self } = this.#parts;
+    const { name, epoch } = table.generationOf(slot);
+    const report = { name, epoch, incarnation: table.incarnationOf(slot), from: self.life.name };
+    if (table.isLive(slot)) {
+      this.#accuse(now, slot, { kind: 'suspect', ...report, refused }, out);
+      const suspicion = this.#parts.suspicions.find(slot);
+      if (suspicion === undefined) return;
+      suspicion.own = true;
+      this.#parts.suspectNotices.schedule(suspicion);
+      this.#parts.suspicions.countRemover(suspicion, self.life.name);
+    } else if (table.findStatus(slot) === 'failed') {
+      // Gossip the accusation anyway, so that nodes that still consider the member alive start their own suspicion.
+      this.#parts.gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
+    }
+  }
+
+  /**
+   * Records that the link to a live member is silent while other links respond. This node's network evidently works, so
+   * missing datagrams no longer extend the suspicion.
+   */
+  accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
+    const { table, self, suspicions, gossip } = this.#parts;
+    this.accuse(now, slot, false, out);
+    const suspicion = suspicions.find(slot);
+    if (suspicion === undefined) return;
+    suspicion.extendableMs = 0;
+    if (suspicion.accusers.length > suspicion.times.confirmations) return;
+    // Queue this node's accusation again: only one update is queued per member, so simultaneous accusations can
+    // displace each other.
+    const { name, epoch } = table.generationOf(slot);
+    const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
+    gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused: false }));
+  }
+
+  /**
+   * Applies a report that another node has declared a member failed. With `confirmDeath`, it only shortens the local
+   * suspicion until it is confirmed.
+   */
+  failed(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
+    const slot = this.#findSubject(now, 'failed', report, out);
+    if (slot < 0) return;
+    const { options, suspicions, counts, table, self } = this.#parts;
+    if (!options.confirmDeath) {
+      counts['failed-by-others'] += 1;
+      this.#remove(now, slot, { kind: 'failed', ...report }, out);
+      return;
+    }
+    this.#accuse(now, slot, { kind: 'suspect', ...report, refused: false }, out);
+    const suspicion = suspicions.find(slot);
+    if (suspicion === undefined) return;
+    if (table.findSlot(report.from) >= 0) suspicion.remover = report.from;
+    suspicions.countRemover(suspicion, self.life.name);
+    if (isConfirmed(now, suspicion, this.#parts)) {
+      counts['failed-by-others'] += 1;
+      this.#remove(now, slot, { kind: 'failed', ...report }, out);
+      return;
+    }
+    suspicions.shorten(suspicion);
+  }
+
+  /** Applies a report that a member left. `relayer` is the node that sent it. */
+  left(now: MonotonicMs, report: Subject, relayer: string, out: SwimEffects): void {
+    const slot = this.#findSubject(now, 'left', report, out);
+    if (slot < 0) return;
+    // Only the member itself, or two nodes that agree, can declare that it left. A single misbehaving node must not be
+    // able to.
+    const first = this.#reportedLeaves.get(slot);
+    const believed =
+      relayer === report.name ||
+      !this.#parts.options.confirmDeath ||
+      this.#parts.table.liveCount < 4 ||
+      (first !== undefined && first !== relayer);
+    if (believed) this.#remove(now, slot, { kind: 'left', ...report }, out);
+    else if (this.#reportedLeaves.size < reportedLeavesMax) this.#reportedLeaves.set(slot, relayer);
+  }
+
+  /** Declares members failed whose suspicion has expired. */
+  tick(now: MonotonicMs, out: SwimEffects): void {
+    const { suspicions, table, self, counts } = this.#parts;
+    for (const suspicion of suspicions.takeDue(now)) {
+      if (isExtended(now, suspicion, this.#parts)) {
+        counts['suspicion-held'] += 1;
+        suspicions.delay(suspicion, after(now, this.#parts.options.gossipPeriodMs));
+        continue;
+      }
+      counts['failed-by-us'] += 1;
+      const { name, epoch } = table.generationOf(suspicion.slot);
+      const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
+      this.#remove(now, suspicion.slot, { kind: 'failed', ...report }, out);
+    }
+  }
+
+  /** Removes tombstones that are old enough. Returns how many. */
+  sweep(now: MonotonicMs): number {
+    const { table, options, gossip, peerLags, wrongVerdicts, lastEpochs } = this.#parts;
+    let swept = 0;
+    for (const slot of table.goneSlots()) {
+      if (now - (table.findGoneAt(slot) ?? now) < options.tombstoneMs) break;
+      lastEpochs.note(table.nameOf(slot), table.generationOf(slot).epoch);
+      table.forget(slot);
+      wrongVerdicts.forget(slot);
+      gossip.forget(slot);
+      peerLags.forget(slot);
+      swept += 1;
+    }
+    return swept;
+  }
+
+  /** Refutes an accusation, or announces a change, with a higher incarnation than any node may know. */
+  refute(incarnation: number): void {
+    const { self } = this.#parts;
+    self.raiseIncarnation(incarnation);
+    this.announce();
+  }
+
+  /** Writes this node's own state into the table and spreads it. */
+  announce(): void {
+    const { self, table, gossip } = this.#parts;
+    const slot = table.put(self.life, self.incarnation);
+    gossip.add(slot, partToBytes({ kind: 'alive', life: self.life, incarnation: self.incarnation }));
+  }
+
+  /** Describes a member for users. */
+  toMember(slot: number): Member {
+    const { table } = this.#parts;
+    const { name, epoch, address, wireMin, wireMax } = table.generationOf(slot);
+    return {
+      name,
+      epoch,
+      address,
+      wireMin,
+      wireMax,
+      status: table.findStatus(slot) ?? 'failed',
+      incarnation: table.incarnationOf(slot),
+      lagMs: this.#parts.peerLags.find(slot),
+      metadata: this.#owner.findMetadata(slot),
+    };
+  }
+
+  /** Reports an event about a member to the driver. */
+  emit(kind: MemberEvent['kind'], slot: number, out: SwimEffects): void {
+    if (kind === 'joined') this.#owner.onJoined(slot);
+    out.changed({ kind, member: this.toMember(slot) });
+  }
+
+  #applyOwnRecord(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+    const { life, incarnation } = record;
+    const { self } = this.#parts;
+    if (life.epoch > self.life.epoch) {
+      this.#owner.onLaterOwnGeneration(now, life, out);
+    } else if (life.epoch === self.life.epoch && this.#owner.refutesAccusations()) {
+      // This node's own announcements come back here. Anything else under its epoch did not come from it, and must be
+      // overridden.
+      const isOurs =
+        incarnation < self.incarnation || (incarnation === self.incarnation && isSameGeneration(life, self.life));
+      if (!isOurs) this.refute(Math.min(incarnation, incarnationMax - 1));
+    }
+  }
+
+  #admit(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
+    const slot = this.#parts.table.put(record.life, record.incarnation);
+    this.#changedAt = now;
+    this.#requestMetadata(slot);
+    if (record.kind === 'alive') this.#spread(slot);
+    this.emit('joined', slot, out);
+  }
+
+  #replace(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): void {
+    const { table, suspicions, counts } = this.#parts;
+    const wasLive = table.isLive(slot);
+    counts['life-replaced'] += 1;
+    suspicions.close(slot);
+    this.#parts.peerLags.forget(slot);
+    this.#parts.wrongVerdicts.forget(slot);
+    this.#reportedLeaves.delete(slot);
+    if (wasLive) {
+      table.mark(slot, 'failed', table.incarnationOf(slot), now);
+      this.#owner.onGone(now, slot, 'left');
+      this.emit('failed', slot, out);
+    }
+    table.put(record.life, record.incarnation);
+    this.#changedAt = now;
+    this.#requestMetadata(slot);
+    this.#spread(slot);
+    this.emit('joined', slot, out);
+  }
+
+  #applyNewIncarnation(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): void {
+    const { life, incarnation } = record;
+    const { table, suspicions, counts } = this.#parts;
+    const before = table.findStatus(slot);
+    const known = table.generationOf(slot);
+    if (suspicions.find(slot) !== undefined) counts['suspicion-refuted'] += 1;
+    suspicions.close(slot);
+    this.#parts.peerLags.endSilence(slot);
+    this.#reportedLeaves.delete(slot);
+    table.put(life, incarnation);
+    if (known.metadataVersion !== life.metadataVersion) this.#requestMetadata(slot);
+    this.#spread(slot);
+    if (before === 'failed') this.#parts.wrongVerdicts.add(now, slot);
+    if (before === 'failed' || before === 'left') {
+      this.#changedAt = now;
+      this.emit('joined', slot, out);
+    } else if (before === 'suspect') {
+      this.emit('alive', slot, out);
+    }
+    // A change of metadata is reported once the metadata has been fetched.
+    if (before !== 'failed' && before !== 'left' && known.address !== life.address) this.emit('updated', slot, out);
+  }
+
+  /**
+   * The slot of the live member that an accusation is about, or -1 if there is nothing to do. An accusation against
+   * this node is refuted, and also returns -1.
+   */
+  #findSubject(now: MonotonicMs, kind: AccusationKind, report: Subject, out: SwimEffects): number {
+    const { table, self, health, counts } = this.#parts;
+    if (report.name === self.life.name) {
+      const accused = report.epoch === self.life.epoch && report.incarnation >= self.incarnation;
+      if (accused && this.#owner.refutesAccusations()) {
+        counts['refuted-self'] += 1;
+        health.change(1);
+        // An incarnation that this node never had comes from a forged message or a wrong clock. The refutation must
+        // exceed it in both cases.
+        this.refute(Math.min(report.incarnation, incarnationMax - 1));
+      }
+      return -1;
+    }
+    const slot = table.findSlot(report.name);
+    if (slot < 0 || table.generationOf(slot).epoch !== report.epoch) return -1;
+    if (report.incarnation < table.incarnationOf(slot)) return -1;
+    return table.isLive(slot) || this.#reviveIfNewer(now, slot, { kind, incarnation: report.incarnation }, out)
+      ? slot
+      : -1;
+  }
+
+  /**
+   * Applies an accusation to a tombstone. Returns true if the member is live again, because another node suspects a
+   * newer incarnation than any seen here.
+   */
+  #reviveIfNewer(
+    now: MonotonicMs,
+    slot: number,
+    report: { readonly kind: AccusationKind; readonly incarnation: number },
+    out: SwimEffects,
+  ): boolean {
+    const { table } = this.#parts;
+    const { kind, incarnation } = report;
+    const isNewer = incarnation > table.incarnationOf(slot);
+    if (kind === 'suspect') {
+      if (!isNewer) return false;
+      table.mark(slot, 'alive', incarnation, now);
+      this.#changedAt = now;
+      this.emit('joined', slot, out);
+      return true;
+    }
+    // Of two tombstones the later one wins. At the same incarnation, `left` wins.
+    const wasLeft = table.findStatus(slot) === 'left';
+    if (isNewer || (kind === 'left' && !wasLeft)) table.mark(slot, kind, incarnation, now);
+    if (kind === 'left' && !wasLeft) this.#owner.onGone(now, slot, 'left');
+    return false;
+  }
+
+  #accuse(now: MonotonicMs, slot: number, message: SuspectMessage, out: SwimEffects): void {
+    const { table, suspicions, gossip, counts, self } = this.#parts;
+    const open = suspicions.find(slot);
+    // Unknown names do not count as accusers.
+    const isKnown = message.from === self.life.name || table.findSlot(message.from) >= 0;
+    if (open !== undefined && open.incarnation === message.incarnation) {
+      if (!isKnown || !suspicions.confirm(open, message.from, message.refused)) return;
+      counts['suspicion-confirmed'] += 1;
+      gossip.add(slot, partToBytes(message), this.#countedTransmissions(message));
+      return;
+    }
+    const subject = { slot, incarnation: message.incarnation };
+    const suspicion = suspicions.start(now, subject, {
+      members: table.liveCount,
+      isPatient: this.#parts.options.patientAfterReturn && this.#parts.wrongVerdicts.isRecent(now, slot),
+    });
+    if (isKnown) suspicions.confirm(suspicion, message.from, message.refused);
+    counts['suspicion-started'] += 1;
+    this.#parts.peerLags.silentFrom(slot, now);
+    const wasAlive = table.isAlive(slot);
+    table.mark(slot, 'suspect', message.incarnation, now);
+    this.#reviewConfirmers();
+    gossip.add(slot, partToBytes(message));
+    this.#dogpile(suspicion);
+    if (wasAlive) this.emit('suspect', slot, out);
+  }
+
+  /**
+   * Queues an early probe of a suspect. About `dogpileNodes` nodes do so, so that the confirmations arrive together.
+   */
+  #dogpile(suspicion: Suspicion): void {
+    const { options, table, random, workQueue, suspectNotices } = this.#parts;
+    if (!options.dogpile) return;
+    const others = Math.max(1, table.liveCount);
+    if (others > options.dogpileNodes && random.below(others) >= options.dogpileNodes) return;
+    workQueue.queueProbe(suspicion.slot);
+    suspectNotices.schedule(suspicion);
+  }
+
+  /**
+   * Transmissions to count in advance for a confirmation, so that it is gossiped less. All members already know of the
+   * suspicion, and another accuser only shortens it.
+   */
+  #countedTransmissions({ from, refused }: SuspectMessage): number {
+    const { options, gossip, table, self } = this.#parts;
+    // A second refusal ends a suspicion within half a second, so it counts as a full update.
+    if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
+    const transmissions = gossip.transmissions(table.liveCount);
+    return Math.floor(transmissions * (1 - options.confirmationFactor / options.retransmitFactor));
+  }
+
+  #remove(now: MonotonicMs, slot: number, update: FailedMessage | LeftMessage, out: SwimEffects): void {
+    const { table, suspicions, gossip } = this.#parts;
+    suspicions.close(slot);
+    if (update.kind === 'left') this.#parts.peerLags.forget(slot);
+    this.#reportedLeaves.delete(slot);
+    table.mark(slot, update.kind, update.incarnation, now);
+    this.#changedAt = now;
+    gossip.add(slot, partToBytes(update));
+    this.#reviewConfirmers();
+    this.#owner.onGone(now, slot, update.kind);
+    this.emit(update.kind, slot, out);
+  }
+
+  /**
+   * Limits the required confirmations to the number of members that could give one. In a small cluster, those may be
+   * suspect themselves.
+   */
+  #reviewConfirmers(): void {
+    const { table, suspicions, options } = this.#parts;
+    const others = table.liveCount - table.suspectCount - 1;
+    if (others < options.suspicionConfirmations) suspicions.limitConfirmations(others);
+  }
+
+  #spread(slot: number): void {
+    const { table, gossip } = this.#parts;
+    const { name, epoch } = table.generationOf(slot);
+    const incarnation = table.incarnationOf(slot);
+    if (table.findStatus(slot) === 'left') gossip.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));
+    else gossip.add(slot, partToBytes({ kind: 'alive', life: table.generationOf(slot), incarnation }));
+  }
+
+  #requestMetadata(slot: number): void {
+    if (this.#parts.table.generationOf(slot).metadataVersion > 0) this.#parts.workQueue.queueMetadata(slot);
+  }
+}
+
+type AccusationKind = 'suspect' | 'failed' | 'left';
+type Subject = Omit<Accusation, 'from'>;
+
+/** Maximum reports of `left` that wait for a second source. Beyond it, a probe detects the departure instead. */
+const reportedLeavesMax = 1024;

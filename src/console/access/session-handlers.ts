@@ -1,0 +1,95 @@
+import { packageVersion } from '../../base/version.js';
+import type { AdminArea } from '../../cluster/access/api.js';
+import type { ConsoleNode } from '../console-node.js';
+import { errorToResponse, jsonResponse, refusal } from '../error-response.js';
+import type { ConsoleRequest, PlainResponse } from '../http-message.js';
+import { required } from '../../host/operations/inputs.js';
+import { readBody } from '../read-input.js';
+import { beginOidc, endOidc } from './oidc-handlers.js';
+import type { GuardParts, RequestGuard } from './request-guard.js';
+
+/** The response of `GET /api/session`, which the page requests first. An unauthenticated client gets `null`. */
+export interface SessionInfo {
+  readonly user: string;
+  readonly needsLogin: boolean;
+  readonly node: string;
+  readonly version: string;
+  readonly view: readonly AdminArea[];
+  readonly manage: readonly AdminArea[];
+  readonly maySubscribe: boolean;
+  readonly mayPublish: boolean;
+  /** The user may read the records of at least one stream. */
+  readonly mayFollow: boolean;
+  /** The user is an account that can change its password. */
+  readonly isAccount: boolean;
+  /** The user has no permissions until it has replaced its password. */
+  readonly mustChangePassword?: true;
+  /** The tenant of the account. Such a user can only use operations that isolate tenants. */
+  readonly tenant?: string;
+  /** The user is not restricted to some devices, either by the `devices` permission or by a tenant. */
+  readonly hasAllDevices: boolean;
+  /** The built-in services that run on any node, without the prefix `scalebus.`. */
+  readonly modules: readonly string[];
+}
+
+interface SessionParts extends GuardParts {
+  readonly node: ConsoleNode;
+  readonly guard: RequestGuard;
+}
+
+type SessionHandler = (parts: SessionParts, request: ConsoleRequest) => Promise<PlainResponse>;
+
+/** Handlers of the requests that need no login, by method and path. */
+export const sessionHandlers: ReadonlyMap<string, SessionHandler> = new Map([
+  ['GET /api/session', describe],
+  ['POST /api/login', logIn],
+  ['POST /api/logout', logOut],
+  ['GET /api/oidc', async ({ oidc }) => jsonResponse(oidc !== undefined)],
+  ['GET /api/oidc-login', beginOidc],
+  ['GET /api/oidc-callback', endOidc],
+]);
+
+async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
+  const caller = await guard.findCaller(request);
+  if (caller === undefined) return jsonResponse(undefined);
+  const services = new Set(node.rpc.instances().map(({ service }) => service.name));
+  return jsonResponse({
+    user: caller.name,
+    needsLogin: needsLogin(),
+    node: node.name,
+    version: packageVersion,
+    view: caller.areas('view'),
+    manage: caller.areas('manage'),
+    maySubscribe: caller.principal.hasAny('subscribe'),
+    mayPublish: caller.principal.hasAny('publish'),
+    mayFollow: caller.principal.hasAny('follow'),
+    isAccount: caller.account === caller.name && caller.principal.hasAny('view'),
+    ...(caller.mustChangePassword && { mustChangePassword: true }),
+    ...(caller.tenant !== undefined && { tenant: caller.tenant }),
+    hasAllDevices: caller.tenant === undefined && caller.deviceScope === undefined,
+    modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
+  } satisfies SessionInfo);
+}
+
+async function logIn({ guard, cookies, audit, logins }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
+  const { name, password } = readBody({ name: required('the user'), password: required('the password') }, request);
+  const known = await guard.checkPassword(name, password, request.from);
+  if (known === undefined) return refusal(403, 'wrong user or password');
+  const refused = guard.checkTenant(known.user.account);
+  if (refused !== undefined) return refused;
+  audit.record({ user: known.user.name, from: request.from, action: 'login', subject: '', result: 'done' });
+  return {
+    ...jsonResponse(undefined),
+    headers: { 'set-cookie': cookies.open(request, (token) => logins.toSession(known, token)) },
+  };
+}
+
+async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainResponse> {
+  const { header, user, failure } = await cookies.end(request);
+  if (user !== undefined) {
+    audit.record({ user, from: request.from, action: 'logout', subject: '', result: failure?.code ?? 'done' });
+  }
+  // The cookie is cleared even if the logout has failed, because the user may walk away.
+  const response = failure === undefined ? jsonResponse(undefined) : errorToResponse(failure);
+  return { ...response, headers: { 'set-cookie': header } };
+}

@@ -1,0 +1,72 @@
+import type { Clock } from '../base/clock.js';
+import type { ErrorCode } from '../base/errors.js';
+import { toJson } from '../base/plain-json.js';
+import { errorToBody } from '../host/operations/live.js';
+import { findPageJson } from '../host/operations/paging.js';
+import { finishSoon } from '../io/codec/codec-queue.js';
+import { writeResponseToSend } from '../io/codec/json-writer.js';
+import { textToBytesInSlices } from '../io/codec/utf8-builder.js';
+import type { PlainResponse } from './http-message.js';
+
+/** The HTTP status of each error code. Codes that are not listed are server errors (500). */
+const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
+  'invalid-options': 400,
+  'invalid-topic': 400,
+  'invalid-value': 400,
+  unauthorized: 403,
+  'not-found': 404,
+  'no-responders': 404,
+  conflict: 409,
+  'group-conflict': 409,
+  incompatible: 409,
+  'in-use': 409,
+  'too-large': 413,
+  overloaded: 429,
+  remote: 502,
+  'link-lost': 502,
+  'not-executed': 503,
+  stopped: 503,
+  'not-started': 503,
+  unavailable: 503,
+  'quorum-lost': 503,
+  'deadline-exceeded': 504,
+};
+
+/** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
+export function errorToResponse(error: unknown): PlainResponse {
+  const body = errorToBody(error);
+  return jsonResponse({ error: body }, statuses[body.code] ?? 500);
+}
+
+export function jsonResponse(value: unknown, status = 200): PlainResponse {
+  return bodyToResponse(`${toJson(value)}\n`, status);
+}
+
+/** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
+export async function longJsonResponse(clock: Clock, value: unknown): Promise<PlainResponse> {
+  const page = findPageJson(value);
+  if (page === undefined) return bodyToResponse(await writeResponseToSend(clock, value, ['', '\n']), 200);
+  return bodyToResponse(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
+}
+
+function bodyToResponse(body: string | Uint8Array, status: number): PlainResponse {
+  return { status, type: 'application/json; charset=utf-8', body };
+}
+
+/** Creates a plain text response, for people and probes. */
+export function textResponse(text: string, status = 200): PlainResponse {
+  return { status, type: 'text/plain; charset=utf-8', body: `${text}\n` };
+}
+
+/** Creates the response for an HTTP-level error, in the same form as all other errors. */
+export function refusal(status: 401 | 403 | 404 | 405 | 413 | 415 | 503, message: string): PlainResponse {
+  return jsonResponse({ error: { code: refusalCodes[status] ?? 'invalid-options', message } }, status);
+}
+
+const refusalCodes: Readonly<Record<number, ErrorCode>> = {
+  401: 'unauthorized',
+  403: 'unauthorized',
+  404: 'not-found',
+  413: 'too-large',
+  503: 'overloaded',
+};

@@ -1,0 +1,31 @@
+import type { RpcApi } from '../../cluster/rpc/api.js';
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
+import { nodeWires } from '../../node/operations.js';
+import type { NodeFigures } from '../../node/summary/node-figures.js';
+import type { Round } from './fleet-figures.js';
+import { fetchLegacyFigures } from './legacy-figures.js';
+
+/** The services that contribute to the figures. A node that runs none of them is not queried. */
+const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);
+const timeoutMs = 5000;
+
+/** Fetches the figures of all contributing nodes. Never rejects. */
+export async function fetchFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
+  const [atMs, nowMs] = [clock.wallMs(), clock.now()];
+  const names = new Set(services.flatMap((name) => rpc.instances(name).map(({ node }) => node)));
+  const nodesWithMethod = new Set(nodesOf(rpc, nodeWires.figures.service, nodeWires.figures.name));
+  const fetchOne = async (node: string): Promise<readonly [string, NodeFigures | undefined]> => {
+    try {
+      const response = nodesWithMethod.has(node)
+        ? callWire(rpc, nodeWires.figures, undefined, { node, timeoutMs })
+        : fetchLegacyFigures(rpc, node, timeoutMs);
+      return [node, await response];
+    } catch (error) {
+      logger.debug('a node has not given its figures', { node, error });
+      return [node, undefined];
+    }
+  };
+  return { atMs, nowMs, nodes: new Map(await Promise.all(Array.from(names, fetchOne))) };
+}

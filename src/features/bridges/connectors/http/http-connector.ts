@@ -1,0 +1,268 @@
+import { createHash, createHmac } from 'node:crypto';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import { LimitedLog } from '../../../../base/limited-log.js';
+import type {
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeLink,
+  BridgePlan,
+  BridgeServer,
+} from '../../api/bridge.js';
+import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
+import { type Item, Outcome, type Refusal } from '../outcome.js';
+import { finishSoon } from '../../../../io/codec/codec-queue.js';
+import { textToBytesInSlices } from '../../../../io/codec/utf8-builder.js';
+import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
+import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
+import { clickHouseToken } from './clickhouse-token.js';
+import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
+import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
+import { createInfluxFormat } from './influx-format.js';
+import { take } from '../../file/fields.js';
+import { httpFields } from '../options.js';
+
+type Secret = (() => Promise<string>) | undefined;
+type Endpoint = Pick<HttpRequest, 'host' | 'port' | 'tls'> & { readonly proxy: HttpProxy | false };
+
+interface HttpSettings {
+  readonly format: HttpFormat;
+  readonly headers: readonly (readonly [name: string, value: Secret])[];
+  readonly secret: Secret;
+  readonly proxy: Secret | false;
+  readonly isCompressed: boolean;
+  readonly healthPath: string | undefined;
+}
+
+const formats = {
+  json: createJsonFormat,
+  ndjson: createNdjsonFormat,
+  elasticsearch: createElasticsearchFormat,
+  influx: createInfluxFormat,
+};
+/** Maximum number of posts while a format adapts to type conflicts. A server reports one conflict per response. */
+const roundsMax = 16;
+const compress = promisify(gzip);
+
+/**
+ * The connector that posts batches to a webhook or to the HTTP interface of a database.
+ *
+ * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content,
+ * `Outcome` bisects the batch to find the bad messages. Other errors fail the link, so the bridge retries or fails
+ * over. A rejection is only trusted if the server has accepted something in both this batch and the previous one.
+ * Otherwise the failure gets `needsWitness`.
+ */
+export const httpConnector: BridgeEnd = {
+  configure(plan) {
+    const settings = readSettings(plan);
+    return {
+      async connect(server, context) {
+        // A webhook may expect only POST requests, so without `healthPath` only the port is checked.
+        if (settings.healthPath === undefined) await checkPort(settings, server, context);
+        else await checkHealth(settings, server, context);
+        return openLink(settings, server, context);
+      },
+      probe: async (server, context) => void (await checkHealth(settings, server, context)),
+      test: async (server, context) => {
+        const response = await checkHealth(settings, server, context);
+        if (response.status === 401 || response.status === 407) throw toError(response, context.clock.wallMs());
+        if (response.status < 300) return undefined;
+        return `it answers HEAD with status ${response.status}; only a message shows whether it takes a POST`;
+      },
+    };
+  },
+};
+
+function readSettings(plan: BridgePlan): HttpSettings {
+  const { settings } = plan;
+  requireOneHost(plan);
+  requireNoSubscriptions(plan);
+  const { format, headers = {}, secret, proxy, compression, healthPath } = take(settings, httpFields);
+  const wrong = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
+  if (wrong !== undefined) {
+    throw (settings.group('headers') ?? settings).fault(wrong, 'give the name of an HTTP header');
+  }
+  return {
+    format: formats[format](plan),
+    headers: Object.entries(headers).map(([name, read]) => [name.toLowerCase(), read]),
+    secret,
+    proxy,
+    isCompressed: compression === 'gzip',
+    healthPath,
+  };
+}
+
+async function readHeaders(
+  settings: HttpSettings,
+  { username, password }: BridgeServer,
+): Promise<Record<string, string>> {
+  const headers: Record<string, string> = { 'user-agent': 'scalebus' };
+  if (username !== undefined) {
+    headers['authorization'] = `Basic ${Buffer.from(`${username}:${password ?? ''}`).toString('base64')}`;
+  } else if (password !== undefined) headers['authorization'] = `Bearer ${password}`;
+  for (const [name, read] of settings.headers) headers[name] = (await read?.()) ?? '';
+  return headers;
+}
+
+/** Creates a client without timeouts of its own, because the bridge cancels a link at its deadlines. */
+function openClient({ cancel }: BridgeContext): HttpClient {
+  const client = new HttpClient({ answerBytesMax: 32 * 1024 * 1024, socketsMax: Infinity, resends: true });
+  cancel.listen(() => client.close());
+  return client;
+}
+
+async function readEndpoint(settings: HttpSettings, server: BridgeServer): Promise<Endpoint> {
+  const { tls } = server;
+  const address = firstHost(server, tls === undefined ? 80 : 443);
+  const given = settings.proxy === false ? false : await settings.proxy?.();
+  if (given === false) return { ...address, tls, proxy: false };
+  const proxy = given === undefined ? findProxy(address, tls !== undefined, process.env) : urlToProxy(given, 'proxy');
+  return { ...address, tls, proxy: proxy ?? false };
+}
+
+/**
+ * Checks that the port accepts connections. Behind a proxy it checks the proxy, because the server's name may not
+ * resolve here.
+ */
+async function checkPort(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
+  const { proxy, port } = await readEndpoint(settings, server);
+  const first = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
+  (await context.dial(first, port)).destroy();
+}
+
+async function checkHealth(
+  settings: HttpSettings,
+  server: BridgeServer,
+  context: BridgeContext,
+): Promise<HttpResponse> {
+  const { healthPath } = settings;
+  const client = openClient(context);
+  try {
+    const headers = await readHeaders(settings, server);
+    const response = await client.request({
+      ...(await readEndpoint(settings, server)),
+      method: healthPath === undefined ? 'HEAD' : 'GET',
+      path: escapePath(healthPath ?? server.path),
+      headers,
+    });
+    const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(response.status) : response.status >= 300;
+    if (isDown) throw toError(response, context.clock.wallMs());
+    return response;
+  } finally {
+    client.close();
+  }
+}
+
+/**
+ * True if the request is an insert into a ClickHouse that supports deduplication tokens. If the server rejects this
+ * query, requests are sent as configured.
+ */
+async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
+  const [root, given] = request.path.split('?');
+  const query = new URLSearchParams(given);
+  if (!/^\s*INSERT\s+INTO\b/i.test(query.get('query') ?? '') || query.has(clickHouseToken.setting)) return false;
+  query.set('query', `${clickHouseToken.findSql} FORMAT TabSeparated`);
+  const { text } = await client.request({ ...request, method: 'GET', path: `${root}?${query.toString()}` });
+  return text.trim() === clickHouseToken.setting;
+}
+
+/**
+ * Adds the deduplication token to a path. New messages get a new token even if their values equal earlier ones, and a
+ * retried request gets the same token.
+ */
+function withToken(path: string, ids: readonly string[], body: Uint8Array): string {
+  return `${path}&${clickHouseToken.setting}=${createHash('sha256').update(JSON.stringify(ids)).update(body).digest('hex')}`;
+}
+
+async function openLink(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<BridgeLink> {
+  const { format, isCompressed } = settings;
+  const encoding = isCompressed ? { 'content-encoding': 'gzip' } : {};
+  const given = await readHeaders(settings, server);
+  const headers = { 'content-type': format.contentType, ...encoding, ...given };
+  const secret = await settings.secret?.();
+  const endpoint = await readEndpoint(settings, server);
+  const typed = escapePath(server.path);
+  const query = new URLSearchParams(typed.split('?')[1]);
+  const path = format.toPath?.(typed, query) ?? typed;
+  const client = openClient(context);
+  const hasToken = await supportsToken(client, { ...endpoint, path, headers: given });
+  const toPath = (ids: readonly string[], body: Uint8Array): string => (hasToken ? withToken(path, ids, body) : path);
+  const log = new LimitedLog(context.logger, context.clock);
+
+  const post = async (items: readonly Item<string>[], outcome: Outcome, round = 1): Promise<Refusal | undefined> => {
+    const plain = await finishSoon(context.clock, textToBytesInSlices(format.join(items.map(({ data }) => data))));
+    const ids = items.map(({ message }) => message.id);
+    const signature = secret === undefined ? {} : signWebhook(plain, ids, secret, context.clock.wallMs());
+    const body = isCompressed ? await compress(plain) : plain;
+    const response = await client.request({
+      ...endpoint,
+      method: 'POST',
+      path: toPath(ids, plain),
+      headers: { ...headers, ...signature },
+      body,
+    });
+    if (response.status >= 300) {
+      const refusal = toRefusal(response, context.clock.wallMs());
+      const conflict = round < roundsMax ? format.learn?.(response.text) : undefined;
+      if (conflict === undefined) return refusal;
+      const adapted: Item<string>[] = [];
+      for (const item of items) {
+        adapted.push({ ...item, data: await finishSoon(context.clock, format.encode(item.message, query)) });
+      }
+      if (adapted.every(({ data }, at) => data === items[at]?.data)) return refusal;
+      log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
+        conflict,
+      });
+      context.onRepeated?.(adapted.length);
+      return post(adapted, outcome, round + 1);
+    }
+    for (const [at, refusal] of format.readResults?.(response.text, items.length).entries() ?? []) {
+      if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);
+    }
+    return undefined;
+  };
+  let isServerHealthy = true;
+  return {
+    async send(batch) {
+      const outcome = new Outcome(batch, context);
+      const items = await outcome.encodeInSlices((message) => format.encode(message, query));
+      let passes = 0;
+      await outcome.send(items, async (some) => {
+        const refusal = await post(some, outcome).catch(dropToRefusal);
+        if (refusal === undefined) passes += 1;
+        return refusal;
+      });
+      // If nothing of the previous batch succeeded, the server may only have recovered in the middle of this one.
+      const isTrusted = isServerHealthy && passes > 0;
+      if (items.length > 0) isServerHealthy = passes > 0;
+      return isTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
+    },
+    close: () => Promise.resolve(client.close()),
+  };
+}
+
+/**
+ * Sets `needsWitness` on the server's rejections, because a server may respond with 400 to everything, as for a wrong
+ * port or parameter.
+ */
+function requireWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
+  const indexes = new Set(sent.map(({ index }) => index));
+  return failures.map((failure) =>
+    indexes.has(failure.index) && failure.kind !== 'too-large' ? { ...failure, needsWitness: true } : failure,
+  );
+}
+
+/** Escapes a path, because people write ClickHouse queries in the URL with spaces. */
+function escapePath(path: string): string {
+  return (path.startsWith('/') ? path : `/${path}`).replaceAll(/[^!-~]+/g, encodeURIComponent);
+}
+
+/** The headers that sign a body by the Standard Webhooks specification. The same messages always have the same `webhook-id`. */
+function signWebhook(body: Uint8Array, ids: readonly string[], secret: string, nowMs: number): Record<string, string> {
+  const id = `msg_${createHash('sha256').update(JSON.stringify(ids)).digest('hex').slice(0, 32)}`;
+  const timestamp = String(Math.floor(nowMs / 1000));
+  const key = secret.startsWith('whsec_') ? Buffer.from(secret.slice('whsec_'.length), 'base64') : secret;
+  const signature = createHmac('sha256', key).update(`${id}.${timestamp}.`).update(body).digest('base64');
+  return { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': `v1,${signature}` };
+}

@@ -1,0 +1,290 @@
+import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
+import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
+import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
+import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
+import { findTopicError, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
+import type { AuthorizerPermissions, SubscribeAttempt } from './authorizer-permissions.js';
+import type { MessageThrottle } from './message-throttle.js';
+import type { TopicMount } from '../topic-mount.js';
+
+export interface BufferingConnectionDeps {
+  readonly connection: PacketConnection;
+  readonly asked: AuthorizerPermissions | undefined;
+  readonly throttle: MessageThrottle | undefined;
+  readonly level: MqttLevel;
+  readonly topicAliasMax: number;
+  /** Maximum number of filters that the broker processes in one SUBSCRIBE. */
+  readonly filtersMax: number;
+  /** Returns the topic to authorize for a message. For a delayed message, it is the topic of the later publication. */
+  readonly toRealTopic: (topic: string) => string;
+  /** Receives each change in the heap size of the buffered state. */
+  readonly count: (bytes: number) => void;
+  /** Called for each buffered message that is dropped when the connection ends. */
+  readonly onDropped: () => void;
+  readonly mount?: TopicMount | undefined;
+}
+
+/** The client behind an `BufferingConnection`. */
+export interface BufferedClient {
+  readonly handlers: PacketHandlers;
+  readonly subscriptions: () => Iterable<SubscribeAttempt>;
+  /** Called after filters were authorized, which may change the topics that the client can read. */
+  readonly onRulings: () => void;
+  /** Called if the authorizer has failed. It MUST end the connection. */
+  readonly onFailure: () => void;
+}
+
+interface HeldPacket {
+  readonly bytes: Uint8Array;
+  readonly isLarge: boolean;
+  isCounted: boolean;
+  isPrepared: boolean;
+}
+
+/**
+ * Sits between a connection and its `BrokerClient` if the login has a rate limit, a tenant or an authorizer. It buffers
+ * packets and passes them on in order, each once the throttle admits it and the authorizer has responded.
+ *
+ * It keeps reading meanwhile, up to a limit, because pings need a response and a socket reports its close only after
+ * all its bytes are read. Buffered packets are still passed on after that close (`finish`), unless they would wait too
+ * long.
+ *
+ * States:
+ * - `ready`: packets are passed on.
+ * - `throttled`: the first packet waits for the rate limit or its tenant's time slice.
+ * - `asking`: the first packet waits for the authorizer.
+ * - `waiting`: the client takes no packet until it calls `proceed`.
+ * - `over`: stopped for good, and the buffer is dropped.
+ */
+export class BufferingConnection implements PacketConnection {
+  readonly remote: string;
+  readonly scheme: string;
+  readonly certificate: PacketConnection['certificate'];
+  readonly #deps: BufferingConnectionDeps;
+  readonly #aliases: IncomingAliases;
+  readonly #held: HeldPacket[] = [];
+  readonly #onDue = (): void => {
+    this.excuseSilence(false);
+    this.#resume();
+  };
+  #heldBytes = 0;
+  #client: BufferedClient | undefined;
+  #state: 'ready' | 'throttled' | 'asking' | 'waiting' | 'over' = 'ready';
+  /** The callback of `finish`. Set from the close of the connection until the buffer is empty. */
+  #onDone: (() => void) | undefined;
+
+  constructor(deps: BufferingConnectionDeps) {
+    this.#deps = deps;
+    ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
+    // Always accept an alias here. The client tracks the same aliases, and enforces the memory limit.
+    const keep = (bytes: number): boolean => {
+      deps.count(bytes);
+      return true;
+    };
+    this.#aliases = new IncomingAliases(deps.topicAliasMax, { keep });
+  }
+
+  get closed(): boolean {
+    return this.#deps.connection.closed;
+  }
+
+  get isFull(): boolean {
+    return this.#deps.connection.isFull;
+  }
+
+  get hasBacklog(): boolean {
+    return this.#held.length > 0 || this.#deps.connection.hasBacklog;
+  }
+
+  open(client: BufferedClient): void {
+    this.#client = client;
+  }
+
+  /** Accepts a packet, or the start of an oversized one. */
+  take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
+    if (this.#state === 'over') return 'stop';
+    const { asked, throttle } = this.#deps;
+    const pong = isLarge ? undefined : throttle?.findPingResponse(bytes);
+    if (pong !== undefined) {
+      this.send(pong);
+      return 'more';
+    }
+    // Reading cannot be paused after an oversized packet, so a full buffer ends the connection.
+    if (isLarge && this.#state === 'throttled' && this.#heldBytes >= heldBytesMax) {
+      this.#client?.handlers.onFault('too-large');
+      return 'stop';
+    }
+    const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
+    if (isNext && this.#admit(bytes)) return this.#deliver(bytes, false);
+    this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
+    this.#heldBytes += bytes.length;
+    this.#deps.count(heldCost);
+    this.#passOn();
+    return this.#hasCapacity ? 'more' : 'wait';
+  }
+
+  /** Called when the connection has closed. Calls `onDone` once the buffered packets are passed on or dropped. */
+  finish(onDone: () => void): void {
+    this.#onDone = onDone;
+    // The listener no longer counts this connection, so only the heap guard limits the buffers of closed connections.
+    if (this.#held.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#heldBytes);
+    this.#settle();
+  }
+
+  /**
+   * Passes on packets that wait only for their tenant's time slice. A stopping broker needs no limit on them, because
+   * it has nobody left to be fair to.
+   */
+  skipTurns(cause: 'takeover' | 'stop'): void {
+    this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
+  }
+
+  /** Flushes a closed connection whose client has reconnected. Packets that still wait for the throttle are dropped. */
+  endWait(): void {
+    this.skipTurns('takeover');
+    if (this.#state === 'throttled') this.dropBacklog();
+  }
+
+  dropBacklog(): void {
+    this.#deps.connection.dropBacklog();
+    if (this.#held.length > 0) this.#dropBuffered();
+  }
+
+  admit(limits: PacketLimits): void {
+    this.#deps.connection.admit(limits);
+  }
+
+  proceed(): void {
+    if (this.#state === 'waiting') this.#resume();
+  }
+
+  excuseSilence(isExcused: boolean): void {
+    this.#deps.connection.excuseSilence(isExcused);
+  }
+
+  send(packet: Uint8Array): void {
+    this.#deps.connection.send(packet);
+  }
+
+  end(): void {
+    this.#stop();
+    this.#deps.connection.end();
+  }
+
+  destroy(): void {
+    this.#stop();
+    this.#deps.connection.destroy();
+  }
+
+  get #hasCapacity(): boolean {
+    if (this.#held.length > 0 && this.#deps.throttle?.hasCapacity === false) return false;
+    return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
+  }
+
+  #stop(): void {
+    this.#state = 'over';
+    this.#deps.throttle?.cancelWait();
+    for (const { bytes } of this.#held) if ((bytes[0] ?? 0) >> 4 === 3) this.#deps.onDropped();
+    this.#deps.count(-heldCost * this.#held.length);
+    this.#held.length = 0;
+    this.#settle();
+  }
+
+  /** Charges a packet to the throttle. Returns false if it must wait. */
+  #admit(bytes: Uint8Array): boolean {
+    if (this.#deps.throttle?.admit(bytes, this.#onDue) !== false) return true;
+    this.#state = 'throttled';
+    this.excuseSilence(true);
+    return false;
+  }
+
+  #deliver(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
+    const handlers = this.#client?.handlers;
+    const result = (isLarge ? handlers?.onLarge(bytes) : handlers?.onPacket(bytes)) ?? 'stop';
+    if (result === 'stop') this.#stop();
+    else if (result === 'wait' && this.#state === 'ready') this.#state = 'waiting';
+    return result;
+  }
+
+  /** Drops all buffered packets except a final DISCONNECT, which decides whether the will is published. */
+  #dropBuffered(): void {
+    const last = this.#held.at(-1);
+    if (last?.bytes[0] === 0xe0) this.#deliver(last.bytes, last.isLarge);
+    this.#stop();
+  }
+
+  #resume(): void {
+    this.#state = 'ready';
+    this.#passOn();
+    if (this.#hasCapacity) this.#deps.connection.proceed();
+    this.#settle();
+  }
+
+  #settle(): void {
+    const onDone = this.#onDone;
+    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#dropBuffered();
+    if (this.#held.length > 0) return;
+    this.#onDone = undefined;
+    onDone?.();
+  }
+
+  #passOn(): void {
+    const client = this.#client;
+    if (client === undefined) return;
+    for (let next = this.#held[0]; next !== undefined && this.#state === 'ready'; next = this.#held[0]) {
+      const mayPass = next.isCounted || this.#admit(next.bytes);
+      next.isCounted = true;
+      if (!mayPass) return;
+      const prepared = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
+      next.isPrepared = true;
+      if (prepared !== undefined) {
+        this.#state = 'asking';
+        void prepared.then((isPrepared) => this.#onPrepared(isPrepared, client));
+        return;
+      }
+      this.#held.shift();
+      this.#deps.count(-heldCost);
+      this.#heldBytes -= next.bytes.length;
+      this.#deliver(next.bytes, next.isLarge);
+    }
+  }
+
+  #onPrepared(isPrepared: boolean, client: BufferedClient): void {
+    if (this.#state !== 'asking') return;
+    if (isPrepared) this.#resume();
+    else client.onFailure();
+  }
+
+  /** Fetches the authorizer's decisions for a packet. An invalid packet needs none: the client rejects it. */
+  #prepare(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
+    const { asked, level, filtersMax, mount } = this.#deps;
+    if (asked === undefined) return undefined;
+    const read = readPacket(bytes, level, false, 10 * filtersMax);
+    if (typeof read === 'string') return undefined;
+    const packet = mount?.mount(read) ?? read;
+    if (packet.kind === 'subscribe') {
+      const requested = packet.filters.slice(0, filtersMax).flatMap(({ filter, qos }) => {
+        const parsed = parseFilter(filter);
+        return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
+      });
+      // Stay synchronous without a request. Otherwise many such packets would run as microtasks and starve the event
+      // loop.
+      if (requested.length === 0) return undefined;
+      return asked.prepareFilters(requested, client.subscriptions()).finally(client.onRulings);
+    }
+    if (packet.kind !== 'publish') return undefined;
+    const resolved = this.#aliases.resolve(packet);
+    if (typeof resolved === 'string' || findTopicError(resolved.topic) !== undefined) return undefined;
+    return asked.preparePublish({
+      topic: this.#deps.toRealTopic(resolved.topic),
+      qos: packet.qos,
+      retain: packet.retain,
+    });
+  }
+}
+
+/** Heap cost of a buffered packet, without its bytes. */
+const heldCost = 256;
+const heldMax = 1000;
+const heldBytesMax = 262_144;

@@ -1,0 +1,24 @@
+import type { ReplicationFactor } from '../../../host/replication-factor.js';
+import type { ResolvedBrokerLimits } from '../options.js';
+
+/** How the cluster replicates sessions and retained messages. */
+export interface SessionReplication {
+  readonly copies: 1 | 2 | 3;
+  /**
+   * If true, a slot never has two owners. The sides of a partition cannot merge sessions without loss: packet
+   * identifiers get mixed, and one of two retained messages is dropped.
+   */
+  readonly strict: boolean;
+}
+
+/**
+ * Derives the replication settings. The broker's `sessionCopies` takes precedence over the node's option `copies`
+ * (`nodeReplicas`).
+ */
+export function toSessionReplication(
+  { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
+  nodeReplicas: ReplicationFactor | undefined,
+): SessionReplication {
+  const copies = sessionCopies ?? nodeReplicas ?? 2;
+  return { copies, strict: nodeReplicas !== undefined && copies > 1 };
+}

@@ -1,0 +1,192 @@
+import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
+import { sameBytes } from '../../../base/bytes.js';
+import { hashText } from '../../../base/hash.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { hasFields } from '../../../base/value-paths.js';
+import type { TurnBudget } from '../../../base/time/turn-budget.js';
+import type { WantedValues, WantOptions } from '../api.js';
+import type { Product } from '../api/product.js';
+import { fitsLimits, sizeOfValue } from '../directory/activity.js';
+import { nameToRef } from '../directory/device-name.js';
+import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
+import type { DirectoryContext } from '../directory/directory-context.js';
+import { bytesPerDevice } from '../directory/directory-budget.js';
+import type { Goal } from './machine/device-sync.js';
+import { hasValues, emptySpec, optionsOf, type DesiredSpec } from './machine/desired-spec.js';
+import { hasProperty } from './desired-checks.js';
+import { isRemoved, type DesiredRows } from './desired-table.js';
+
+/** Desired values that apply to a device: its own, or those of one of its labels or of its product. */
+interface Layer {
+  readonly wish: DesiredSpec;
+  readonly isOfLabel: boolean;
+}
+
+const labelsMax = 16;
+const cachedMax = 256;
+
+/**
+ * This node's cache of the desired values of products and labels. It merges them with a device's own desired values
+ * into the `Goal` of that device. The rows stay encoded, which takes far less memory.
+ */
+export class DesiredCache {
+  readonly #products: DirectoryContext['products'];
+  readonly #throttle: TurnBudget;
+  readonly #wire: DirectoryWire;
+  /** Encoded rows by target, including tombstones. */
+  #rows: ReadonlyMap<string, Uint8Array> = new Map();
+  /** Targets in `#rows` that are not tombstones. */
+  readonly #activeTargets = new Set<string>();
+  /**
+   * Cache of goals. Devices with the same product and labels share one goal, unless they have desired values of their
+   * own.
+   */
+  readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
+
+  constructor({ products, throttle }: Pick<DirectoryContext, 'products' | 'throttle'>, wire: DirectoryWire) {
+    this.#throttle = throttle;
+    this.#products = products;
+    this.#wire = wire;
+  }
+
+  /**
+   * Replaces all rows. Returns the tenants whose desired values have changed, where `undefined` stands for the
+   * operator.
+   */
+  replace(rows: ReadonlyMap<string, Uint8Array>): ReadonlySet<string | undefined> {
+    const tenants = new Set<string | undefined>();
+    for (const target of this.#activeTargets) {
+      if (!rows.has(target) && this.#activeTargets.delete(target)) tenants.add(findTenant(target));
+    }
+    for (const [target, bytes] of rows) {
+      const earlier = this.#rows.get(target);
+      if (earlier !== undefined && sameBytes(earlier, bytes)) continue;
+      tenants.add(findTenant(target));
+      if (isRemoved(bytes, this.#wire)) this.#activeTargets.delete(target);
+      else this.#activeTargets.add(target);
+    }
+    this.#rows = rows;
+    this.#goals.clear();
+    return tenants;
+  }
+
+  /** Returns the desired values of a target, which may be a tombstone. */
+  find(target: string): DesiredSpec {
+    const bytes = this.#rows.get(target);
+    return bytes === undefined ? emptySpec : this.#wire.decode(bytes);
+  }
+
+  /** Returns the cached rows that are missing from `rows`, or are older there. */
+  listNewerThan(rows: DesiredRows): DesiredRows {
+    const others = new Map(rows);
+    return [...this.#rows].filter(([target, bytes]) => {
+      const other = others.get(target);
+      if (other === undefined || sameBytes(other, bytes)) return other === undefined;
+      return this.#wire.decode<DesiredSpec>(bytes).changedMs > this.#wire.decode<DesiredSpec>(other).changedMs;
+    });
+  }
+
+  /** Lists the selected targets that have desired values, sorted by target. */
+  list(isSelected: (target: string) => boolean): readonly WantedValues[] {
+    return [...this.#activeTargets]
+      .filter(isSelected)
+      .toSorted()
+      .map((target) => Object.assign({ target }, this.find(target)));
+  }
+
+  /** Returns the goal of a device, or `undefined` if it has no desired values. Runs for each write of a record. */
+  findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
+    const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
+    const own = hasValues(wish) ? wish : undefined;
+    if (targets.length === 0 && own === undefined) return undefined;
+    const productName = nameToRef(name).product;
+    const product = this.#products.find(productName);
+    const key = JSON.stringify([productName, targets, own && [name, own.changedMs]]);
+    const cached = this.#goals.get(key);
+    if (cached !== undefined && cached.product === product) return cached.goal;
+    const labels = targets.filter(isLabelSelector);
+    const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
+    // Charge for decoding the rows. They can be far larger than the record, from which the caller estimated the cost of
+    // this device.
+    this.#throttle.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
+    const layers = [
+      ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
+      ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
+    ];
+    const error = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
+    const goal = joinLayers(layers, product, error);
+    if (this.#goals.size >= cachedMax) this.#goals.clear();
+    this.#goals.set(key, { product, goal });
+    return goal;
+  }
+
+  /** Lists the targets that apply to a device in order of precedence: its labels by name, then its product. */
+  #listTargets(name: string, labels: Readonly<Record<string, string>>): readonly string[] {
+    const tenant = findTenant(name);
+    const ofLabels = Object.keys(labels)
+      .toSorted()
+      .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
+      // Check with `selects`, because a label's name can look like the name of a tenant's label.
+      .filter((target) => this.#activeTargets.has(target) && isLabelSelector(target) && selects(target, name, labels));
+    const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
+    return this.#activeTargets.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
+  }
+}
+
+/** Merges the layers into a goal. For each property, the first layer that has it wins. */
+function joinLayers(
+  layers: readonly Layer[],
+  product: Product | undefined,
+  initialError: string | undefined,
+): Goal | undefined {
+  const seen = new Set<string>();
+  const values = new Map<string, unknown>();
+  const options = new Map<string, WantOptions>();
+  let error = initialError;
+  let size = 0;
+  for (const { wish, isOfLabel } of layers) {
+    const added: [string, unknown][] = [];
+    for (const [name, value] of Object.entries(wish.values)) {
+      if (seen.has(name) || (isOfLabel && isPropertyMissing(product, name))) continue;
+      seen.add(name);
+      const checked = checkValue(product, name, value);
+      if ('why' in checked) error ??= checked.why;
+      else added.push([name, checked.value]);
+    }
+    for (const [name, value] of added) size += sizeOfValue(name, value);
+    if (!fitsLimits(values.size + added.length, size)) {
+      error ??= 'its desired values are more than the latest values of a device may be';
+      break;
+    }
+    for (const [name, value] of added) {
+      const own = optionsOf(wish, name);
+      values.set(name, value);
+      if (own !== undefined) options.set(name, own);
+    }
+  }
+  return values.size === 0 && error === undefined ? undefined : toGoal(values, options, error);
+}
+
+function isPropertyMissing(product: Product | undefined, name: string): boolean {
+  return product?.model.properties !== undefined && !hasProperty(product, name);
+}
+
+/**
+ * Validates a desired value. The model converts it in the same way as the reported values with which it is compared.
+ */
+function checkValue(product: Product | undefined, name: string, value: unknown): { value: unknown } | { why: string } {
+  const checked = product?.checkCommand('write', { [name]: value });
+  if (checked?.isRefused === true) return { why: checked.why ?? name };
+  return { value: hasFields(checked?.value) ? checked.value[name] : value };
+}
+
+function toGoal(
+  values: ReadonlyMap<string, unknown>,
+  options: ReadonlyMap<string, WantOptions>,
+  error: string | undefined,
+): Goal {
+  const sorted = [...values.keys()].toSorted().map((name) => [name, values.get(name), options.get(name)]);
+  const text = JSON.stringify([sorted, error]);
+  const digest = (hashText(text) >>> 0) * 2 ** 20 + (hashText(text, 1) >>> 12) + 1;
+  return { values: Object.fromEntries(values), options: Object.fromEntries(options), digest, fault: error };
+}

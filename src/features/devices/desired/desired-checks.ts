@@ -1,0 +1,111 @@
+import { isLabelSelector } from '../../../cluster/access/scope.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findJsonError } from '../../../base/json-data.js';
+import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../base/option-checks.js';
+import { findTenant, toOwnName } from '../../../base/tenant-names.js';
+import { hasFields } from '../../../base/value-paths.js';
+import type { WantOptions } from '../api.js';
+import type { Products } from '../api/node-products.js';
+import type { Product } from '../api/product.js';
+import { isSmall } from '../directory/activity.js';
+import { findName, nameToRef } from '../directory/device-name.js';
+import type { Values, DesiredSpec, DesiredChange } from './machine/desired-spec.js';
+
+/**
+ * The device, product or label to which desired values apply. `name` has the same syntax as in the `devices`
+ * permission.
+ */
+export interface Target {
+  readonly kind: 'device' | 'product' | 'label';
+  readonly name: string;
+}
+
+const propertiesMax = 64;
+const labelLengthMax = 256;
+const optionNames: ReadonlySet<string> = new Set(['tolerance', 'confirm']);
+
+/** Parses a target. Throws `invalid-value`. */
+export function toTarget(given: unknown): Target {
+  if (typeof given === 'string' && given.length <= labelLengthMax && isLabelSelector(given) && !given.endsWith('=')) {
+    return { kind: 'label', name: given };
+  }
+  const name = typeof given === 'string' && !isLabelSelector(given) ? findName(given) : undefined;
+  if (name !== undefined) return { kind: nameToRef(name).id === '*' ? 'product' : 'device', name };
+  const text = `name a target as product/id, product/* or label=value, such as site=north, not ${describeGiven(given)}`;
+  throw new ClusterError('invalid-value', text);
+}
+
+/**
+ * Throws `invalid-value` if a tenant's product or label itself begins with a tenant prefix. No resource can have such a
+ * name.
+ */
+export function checkOwnName({ kind, name }: Target): void {
+  if (kind === 'device' || findTenant(toOwnName(name)) === undefined) return;
+  throw new ClusterError('invalid-value', 'give a product or a label that does not begin with tenant--');
+}
+
+/** Validates the values and options of a caller. Throws `invalid-value`, `invalid-options` or `too-large`. */
+export function toChange(values: unknown, options: WantOptions): DesiredChange & { readonly values: Values } {
+  checkOptionNames(options, optionNames, 'want');
+  const { tolerance = 0, confirm = 'report' } = options;
+  checkNumber('tolerance', tolerance, 0, 1e15);
+  checkWord('confirm', confirm, new Set(['report', 'delivery']));
+  // Allow twice the limit, because one change may remove all properties and set as many others.
+  if (hasFields(values)) checkSize(values, 2 * propertiesMax);
+  if (!hasFields(values) || Object.keys(values).length === 0) {
+    throw new ClusterError('invalid-value', 'give the desired values as an object, such as {"limit":80}');
+  }
+  const error = findJsonError(values);
+  if (error !== undefined) throw new ClusterError('invalid-value', `values.${error.path}: ${error.why}`);
+  // Drop whatever JSON cannot represent, such as `undefined`, because no device could report it.
+  const plain: unknown = JSON.parse(JSON.stringify(values));
+  return { values: hasFields(plain) ? plain : {}, tolerance, confirm };
+}
+
+/** Throws `too-large`. The limits are within those of the latest values, with which the desired values are compared. */
+export function checkSize(values: DesiredSpec['values'], countMax: number = propertiesMax): void {
+  const names = Object.keys(values);
+  if (names.length <= countMax && names.every(({ length }) => length <= 256) && isSmall('', values)) return;
+  const text = `a target has at most ${propertiesMax} desired values, with 4 KiB together and names of 256 characters`;
+  throw new ClusterError('too-large', text);
+}
+
+/**
+ * Throws `invalid-value` if the model refuses a value. Devices of any product can have a label, so for a label one
+ * model that accepts the value is enough.
+ */
+export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
+  const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
+  const all = kind === 'label' ? listTenantProducts(name, products) : [];
+  for (const [property, value] of Object.entries(values)) {
+    if (value === null) continue;
+    const candidates = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
+    let why: string | undefined;
+    for (const product of candidates) {
+      const checked = product.checkCommand('write', { [property]: value });
+      why = checked.isRefused ? (checked.why ?? property) : undefined;
+      if (why === undefined) break;
+    }
+    if (why !== undefined) throw new ClusterError('invalid-value', why);
+  }
+}
+
+/**
+ * Lists the properties set for a label that no model defines. They are not an error, because a device without a model
+ * gets them.
+ */
+export function listUnlisted({ kind, name }: Target, values: Values, products: Products): readonly string[] {
+  const all = kind === 'label' ? listTenantProducts(name, products) : [];
+  if (all.every(({ model }) => model.properties === undefined)) return [];
+  return Object.keys(values).filter((one) => values[one] !== null && !all.some((product) => hasProperty(product, one)));
+}
+
+/** Lists the products of the tenant to which a label belongs. */
+function listTenantProducts(label: string, products: Products): readonly Product[] {
+  return products.all().filter(({ model }) => findTenant(model.name) === findTenant(label));
+}
+
+/** Whether the model of a product lists a property. */
+export function hasProperty({ model }: Product, property: string): boolean {
+  return Object.hasOwn(model.properties ?? {}, property);
+}

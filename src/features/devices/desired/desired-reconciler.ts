@@ -1,0 +1,269 @@
+import { Alarm } from '../../../base/time/alarm.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
+import type { DeviceWanted } from '../api.js';
+import type { DeviceRecord } from '../directory/device-record.js';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
+import type { DirectoryOwner } from '../directory/directory-owner.js';
+import type { Holders } from '../directory/holders.js';
+import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
+import { devicesPerTurn } from '../directory/directory-budget.js';
+import type { DesiredCache } from './desired-cache.js';
+import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
+import { DueNames } from './machine/due-names.js';
+import { type Reviewed, DesiredWriter } from './desired-writer.js';
+
+/**
+ * Bounds on the memory that one node uses, however many devices are pending. `lateMs` is the delay before a slot is
+ * scanned again for the devices that did not fit.
+ */
+export const reconcilerLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
+
+const walksMax = 16;
+const retryMs = 5000;
+const noValues: ReadonlyMap<string, unknown> = new Map();
+
+/**
+ * Reconciles the devices whose records this node owns with their desired values.
+ *
+ * `OwnedRecords` passes each record through `revise` before writing it, which updates the record's sync state and
+ * schedules a write to the device if one is needed. When desired values or products change, or a slot is loaded, a
+ * *walk* scans the slot and revises its records.
+ *
+ * A device that needs a write waits in `#due`, and is in `#writing` during the attempt. Invariants:
+ * - At most one attempt runs for each device, and at most one walk for each slot.
+ * - A device that is in sync or offline has no timer and no entry.
+ * - Memory is bounded by `reconcilerLimits`. The records are the source of truth, so a device that does not fit into `#due`
+ *   is found again by a later walk.
+ */
+export class DesiredReconciler implements RecordReviewer {
+  readonly #context: DirectoryContext;
+  readonly #records: OwnedRecords;
+  readonly #cache: DesiredCache;
+  readonly #writer: DesiredWriter;
+  readonly #due = new DueNames(reconcilerLimits);
+  readonly #writing = new Set<string>();
+  /**
+   * Slots that wait for a walk, each with the number of the first change that it has not seen. With 0, the walk reviews
+   * all records.
+   */
+  readonly #toWalk = new Map<number, number>();
+  /** Number of the last change to each tenant's desired values. `undefined` stands for the operator. */
+  readonly #lastChanges = new Map<string | undefined, number>();
+  /** Counter that numbers the changes of desired values, starting at 1. */
+  #changes = 0;
+  /**
+   * Slots whose stored sync states may be outdated, each with the number of the first change for which no walk has
+   * started.
+   */
+  readonly #stale = new Map<number, number>();
+  /** Value of `products.changes` at the last `walkAll`. */
+  #modelChanges: number;
+  /** Slots with a running walk. The value is true if the slot was stale when the walk began. */
+  readonly #walking = new Map<number, boolean>();
+  /** Slots to walk when `#lateAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
+  readonly #late = new Set<number>();
+  readonly #alarm: Alarm;
+  readonly #lateAlarm: Alarm;
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, owner: DirectoryOwner, holders: Holders, cache: DesiredCache) {
+    this.#context = context;
+    this.#records = owner.records;
+    this.#cache = cache;
+    this.#modelChanges = context.products.changes;
+    this.#writer = new DesiredWriter(context, owner, holders, (name, record) => this.#review(name, record));
+    this.#alarm = new Alarm(context.clock, () => this.#proceed());
+    this.#lateAlarm = new Alarm(context.clock, () => {
+      for (const slot of this.#late) this.#walkSoon(slot);
+      this.#late.clear();
+    });
+  }
+
+  /** Number of devices that wait for a write or are being written to. */
+  get size(): number {
+    return this.#due.size + this.#writing.size;
+  }
+
+  revise(name: string, record: DeviceRecord): DeviceRecord {
+    const { sync, write } = this.#review(name, record);
+    this.#schedule(name, write);
+    return sync === record.sync ? record : { ...record, sync };
+  }
+
+  describe(
+    name: string,
+    record: DeviceRecord,
+  ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean } {
+    const { sync, goal } = this.#review(name, record, true);
+    const isStored = sync === record.sync || !isKnown(record);
+    if (goal === undefined || sync?.state === undefined) return { wanted: undefined, isStored };
+    const tenant = findTenant(name);
+    const error =
+      tenant === undefined || goal.fault === undefined ? goal.fault : stripTenantPrefixes(tenant, goal.fault);
+    const { version, state, refusal } = sync;
+    return { wanted: withoutUndefined({ version, values: goal.values, state, why: error ?? refusal }), isStored };
+  }
+
+  isCurrent(slot: number): boolean {
+    this.followModels();
+    return !this.#stale.has(slot) && this.#walking.get(slot) !== true;
+  }
+
+  onLoaded(slot: number): void {
+    this.#stale.set(slot, 0);
+    this.#walkSoon(slot);
+  }
+
+  /** Reviews all records if a product has changed, because each goal depends on the product's model. */
+  followModels(): void {
+    const { changes } = this.#context.products;
+    if (changes !== this.#modelChanges) this.walkAll();
+  }
+
+  /**
+   * Reviews the records of the tenants whose desired values have changed. Other records are not read, so that one
+   * tenant cannot keep the nodes busy with them.
+   */
+  walkTenants(tenants: ReadonlySet<string | undefined>): void {
+    this.#changes += 1;
+    for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changes);
+    for (const slot of this.#records.role.owned()) {
+      if (!this.#toWalk.has(slot)) this.#toWalk.set(slot, this.#changes);
+      if (!this.#stale.has(slot)) this.#stale.set(slot, this.#changes);
+    }
+    this.#alarm.set(0);
+  }
+
+  /** Reviews all records that this node owns. */
+  walkAll(): void {
+    this.#modelChanges = this.#context.products.changes;
+    for (const slot of this.#records.role.owned()) this.onLoaded(slot);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#alarm.stop();
+    this.#lateAlarm.stop();
+  }
+
+  /**
+   * Computes the goal, sync state and next write of a device. With `isQuery`, a device without a record also gets the
+   * values of its product, because its first request can arrive before the update about its connection.
+   */
+  #review(name: string, record: DeviceRecord, isQuery = false): Reviewed {
+    const goal = isQuery || isKnown(record) ? this.#cache.findGoal(name, record) : undefined;
+    const { claim, sync } = record;
+    if (goal === undefined && sync === undefined) return { goal, sync };
+    const { clock } = this.#context;
+    const reported = goal === undefined ? noValues : this.#readValues(record);
+    const isOnline = claim?.session !== undefined && claim.state === 'online';
+    return { goal, ...reviewSync(sync, { goal, reported, session: claim?.session, isOnline, nowMs: clock.wallMs() }) };
+  }
+
+  #readValues(record: DeviceRecord): ReadonlyMap<string, unknown> {
+    return new Map(this.#records.wire.activityOf(record).values.map(([name, , value]) => [name, value]));
+  }
+
+  #schedule(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
+    // The running attempt schedules the next one when it ends.
+    if (this.#writing.has(name)) return;
+    if (write === undefined) return this.#due.delete(name);
+    const nowMs = this.#context.clock.wallMs();
+    if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
+    const slot = this.#records.role.slotOf(name);
+    if (write.dueMs <= nowMs) this.#walkSoon(slot);
+    else this.#walkLater(slot, reconcilerLimits.lateMs);
+  }
+
+  #wake(delayMs: number): void {
+    if (this.#writing.size < reconcilerLimits.writesMax)
+      this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
+  }
+
+  #walkSoon(slot: number): void {
+    this.#toWalk.set(slot, 0);
+    this.#alarm.set(0);
+  }
+
+  #walkLater(slot: number, delayMs: number): void {
+    this.#late.add(slot);
+    this.#lateAlarm.set(this.#context.clock.now() + delayMs);
+  }
+
+  #proceed(): void {
+    if (this.#isStopped) return;
+    const nowMs = this.#context.clock.wallMs();
+    while (this.#writing.size < reconcilerLimits.writesMax) {
+      const name = this.#due.take(nowMs);
+      if (name === undefined) break;
+      void this.#write(name);
+    }
+    for (const [slot, change] of this.#toWalk) {
+      if (this.#walking.size >= walksMax || !this.#due.hasCapacity) break;
+      if (!this.#walking.has(slot)) void this.#walk(slot, change);
+    }
+    // Wait at least 1 ms, because the wall clock and the monotonic clock differ by fractions of a millisecond.
+    this.#wake(Math.max(1, this.#due.nextMs - nowMs));
+  }
+
+  async #write(name: string): Promise<void> {
+    const records = this.#records;
+    let next: Pick<PlannedWrite, 'dueMs'> | undefined;
+    this.#writing.add(name);
+    try {
+      await this.#writer.attempt(name);
+      next = this.#review(name, records.read(name)).write;
+    } catch (error) {
+      reportRetry(this.#context, error);
+      if (records.role.owns(name)) next = { dueMs: this.#context.clock.wallMs() + retryMs };
+    }
+    this.#writing.delete(name);
+    this.#schedule(name, next);
+    this.#wake(0);
+  }
+
+  async #walk(slot: number, planned: number): Promise<void> {
+    const { role } = this.#records;
+    const firstChange = Math.min(planned, this.#stale.get(slot) ?? planned);
+    this.#toWalk.delete(slot);
+    this.#walking.set(slot, this.#stale.delete(slot));
+    try {
+      const names: string[] = [];
+      await this.#records.walk(slot, (name) => {
+        if ((this.#lastChanges.get(findTenant(name)) ?? 0) >= firstChange) names.push(name);
+      });
+      while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
+    } catch (error) {
+      reportRetry(this.#context, error);
+      this.#stale.set(slot, 0);
+      if ([...role.owned()].includes(slot)) this.#walkLater(slot, retryMs);
+    }
+    this.#walking.delete(slot);
+    this.#alarm.set(0);
+  }
+
+  /**
+   * Removes as many names as fit into one event loop turn, and stores their changed sync states with a single write.
+   */
+  async #reviewSome(names: string[]): Promise<void> {
+    const records = this.#records;
+    const taken: string[] = [];
+    let weight = 0;
+    for (let name = names.pop(); name !== undefined; name = weight < devicesPerTurn ? names.pop() : undefined) {
+      taken.push(name);
+      weight += 1 + 2 * records.weigh(name);
+    }
+    await this.#context.throttle.awaitTurn(weight);
+    const updates = taken.flatMap((name) => {
+      const before = records.read(name);
+      const after = this.revise(name, before);
+      return after === before ? [] : [{ name, before, after }];
+    });
+    await records.write(updates);
+  }
+}
+
+function isKnown({ entry, claim }: DeviceRecord): boolean {
+  return entry !== undefined || claim !== undefined;
+}

@@ -1,0 +1,228 @@
+import { sameBytes } from '../../../base/bytes.js';
+import { ClusterError } from '../../../base/errors.js';
+import { hashBytes, hashText } from '../../../base/hash.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { cautiousMs } from '../../../base/time/cautious-time.js';
+import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.js';
+import type { DirectoryWire } from '../directory/device-record.js';
+import type { DirectoryContext } from '../directory/directory-context.js';
+import type { OwnerDeps } from '../directory/directory-owner.js';
+import { forgetS } from '../directory/record-sweeper.js';
+import { Rounds } from '../directory/rounds.js';
+import {
+  applyDesiredChange,
+  hasValues,
+  emptySpec,
+  type DesiredSpec,
+  type DesiredChange,
+} from './machine/desired-spec.js';
+import { desiredRole } from './desired-state-loader.js';
+import { checkSize } from './desired-checks.js';
+
+/** Rows of the table: a target and its encoded desired values. */
+export type DesiredRows = readonly (readonly [target: string, spec: Uint8Array])[];
+
+type KnownChange = DesiredChange & { readonly known: DesiredSpec };
+
+/** The calls to the owner of the table, each with its input and its result. */
+interface TableCalls {
+  /**
+   * Changes one target. `known` is the caller's cached value, in case the owner started without the previous records.
+   */
+  readonly change: [KnownChange, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
+  /** Reads all rows. They are omitted if the table still has the given digest. */
+  readonly read: [
+    number | undefined,
+    { readonly digest: number; readonly isPartial: boolean; readonly rows?: DesiredRows },
+  ];
+  /** Restores rows from a node's cache to an owner that started without them. */
+  readonly restore: [DesiredRows, undefined];
+}
+
+/** The result of a call, and the records that it changes. */
+interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
+  readonly answer: TableCalls[Kind][1];
+}
+
+const operatorLimits = { targets: 2000, bytes: 256 * 1024 };
+const tenantLimits = { targets: 200, bytes: 64 * 1024 };
+const tenantsBytesMax = 4 * 1024 * 1024;
+/** Maximum number of tombstones, for the operator and for each tenant. */
+const tombstonesMax = 200;
+/** Maximum encoded size of a tombstone. Anything larger has values, and needs no decoding. */
+const tombstoneBytesMax = 40;
+
+/**
+ * Replicated table of the desired values of products and labels. The rows are the records of a placement role with one
+ * slot, which only nodes that support desired state join.
+ *
+ * Every node caches the whole table (`DesiredCache`), and the owner notifies all nodes after a change. Conflicts are
+ * resolved for each target by last write wins on `changedMs`. Removing values leaves a tombstone for a while, so that a
+ * merge does not bring them back. If the owner started without the previous records (`isPartial`), the nodes restore
+ * them from their caches.
+ */
+export class DesiredTable {
+  readonly #context: DirectoryContext;
+  readonly #deps: OwnerDeps;
+  readonly #role: PlacedRole;
+  /** Notifies the nodes of a change, in case the caller that made it dies before doing so. */
+  readonly #rounds: Rounds;
+  /** False while some node may not have been notified of the last change. */
+  #isNotified = true;
+  /** Cached hash of all rows, or `undefined` after a change. */
+  #digest: number | undefined;
+  readonly #handlers: {
+    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Handled<Kind>;
+  } = {
+    change: (target, change) => this.#change(target, change),
+    read: (_key, digest) => ({ answer: this.#read(digest) }),
+    restore: (_key, rows) => this.#restore(rows),
+  };
+
+  constructor(context: DirectoryContext, deps: OwnerDeps) {
+    this.#context = context;
+    this.#deps = deps;
+    this.#rounds = new Rounds(context, 500, async () => (this.#isNotified ? undefined : this.#notifyNodes()));
+    this.#role = deps.placement.join({
+      name: desiredRole,
+      slots: 1,
+      strict: deps.isStrict,
+      delaysStartup: false,
+      handle: (call) => this.#handle(call),
+      merge: (_target, sides, dropped) => this.#merge(sides, dropped),
+      loaded: () => this.#scheduleNotify(),
+    });
+  }
+
+  /** Calls the owner of the table. Rejects like `placement.call`. */
+  async call<Kind extends keyof TableCalls>(
+    key: string,
+    kind: Kind,
+    input: TableCalls[Kind][0],
+  ): Promise<TableCalls[Kind][1]> {
+    const { placement, wire } = this.#deps;
+    // Every call is idempotent.
+    return wire.decode(
+      await placement.call({ role: desiredRole, key, body: wire.encode([kind, input]), repeat: true }),
+    );
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  /**
+   * Handles a call synchronously, and returns its writes instead of awaiting them. When several nodes join
+   * concurrently, the first write can need a new term, which waits for the running handlers.
+   */
+  #handle({ key, body }: OwnedCall): CallResult {
+    const { wire } = this.#deps;
+    const { answer, others } = this.#dispatch(
+      key,
+      wire.decode<[keyof TableCalls, TableCalls[keyof TableCalls][0]]>(body),
+    );
+    if (others === undefined) return { answer: wire.encode(answer) };
+    this.#digest = undefined;
+    return { answer: wire.encode(answer), others, confirmed: () => this.#scheduleNotify() };
+  }
+
+  #dispatch<Kind extends keyof TableCalls>(key: string, [kind, input]: [Kind, TableCalls[Kind][0]]): Handled<Kind> {
+    return this.#handlers[kind](key, input);
+  }
+
+  #change(target: string, { known, ...change }: KnownChange): Handled<'change'> {
+    const stored = this.#decode(this.#role.read(target));
+    const current = this.#role.isPartial(0) && known.changedMs > stored.changedMs ? known : stored;
+    const spec = applyDesiredChange(current, change, this.#context.clock.wallMs());
+    if (spec === stored) return { answer: { wish: spec, isChanged: false } };
+    checkSize(spec.values);
+    const value = this.#deps.wire.encode(spec);
+    if (hasValues(spec)) this.#checkCapacity(target, value.length);
+    const expired = this.#listExpiredTombstones(target).map((key) => ({ key, value: undefined }));
+    return { answer: { wish: spec, isChanged: spec !== current }, others: [...expired, { key: target, value }] };
+  }
+
+  #read(known: number | undefined): TableCalls['read'][1] {
+    const listRows = (): DesiredRows => [...this.#role.records(0)];
+    this.#digest ??= listRows().reduce((sum, [target, bytes]) => sum + (hashBytes(bytes, hashText(target)) >>> 0), 0);
+    return {
+      digest: this.#digest,
+      isPartial: this.#role.isPartial(0),
+      ...(known !== this.#digest && { rows: listRows() }),
+    };
+  }
+
+  #restore(rows: DesiredRows): Handled<'restore'> {
+    const others = rows
+      .filter(([key, bytes]) => this.#decode(bytes).changedMs > this.#decode(this.#role.read(key)).changedMs)
+      .map(([key, value]) => ({ key, value }));
+    return { answer: undefined, ...(others.length > 0 && { others }) };
+  }
+
+  #scheduleNotify(): void {
+    this.#digest = undefined;
+    this.#isNotified = false;
+    this.#rounds.restart();
+  }
+
+  async #notifyNodes(): Promise<void> {
+    this.#isNotified = true;
+    if (await this.#deps.holders.refreshDesiredValues()) return;
+    this.#context.count('retried');
+    this.#isNotified = false;
+  }
+
+  /** Throws `overloaded` or `disk-full`. A row that does not grow is always accepted. */
+  #checkCapacity(target: string, bytes: number): void {
+    const tenant = findTenant(target);
+    const current = this.#role.read(target);
+    if (current !== undefined && bytes <= current.length) return;
+    const used = { targets: 1, bytes: target.length + bytes, ofTenants: bytes };
+    for (const [other, value] of this.#role.records(0)) {
+      const owner = findTenant(other);
+      if (owner !== undefined) used.ofTenants += other.length + value.length;
+      if (owner !== tenant || other === target || isRemoved(value, this.#deps.wire)) continue;
+      used.targets += 1;
+      used.bytes += other.length + value.length;
+    }
+    const limits = tenant === undefined ? operatorLimits : tenantLimits;
+    if (used.targets > limits.targets || used.bytes > limits.bytes) {
+      const text = `at most ${limits.targets} products and labels can have desired values, with ${limits.bytes / 1024} KiB together: remove some`;
+      throw new ClusterError('overloaded', text);
+    }
+    if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
+      throw new ClusterError('overloaded', 'the cluster cannot store more desired values of tenants');
+    }
+    const error = this.#role.findRoomFault?.(0);
+    if (error !== undefined) throw error;
+  }
+
+  /** Lists the other tombstones of the target's tenant that are too old or exceed `tombstonesMax`. */
+  #listExpiredTombstones(target: string): readonly string[] {
+    const tenant = findTenant(target);
+    const oldMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
+    return [...this.#role.records(0)]
+      .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
+      .map(([other, bytes]) => ({ other, changedMs: this.#decode(bytes).changedMs }))
+      .toSorted((left, right) => right.changedMs - left.changedMs)
+      .filter(({ changedMs }, index) => index >= tombstonesMax || changedMs < oldMs)
+      .map(({ other }) => other);
+  }
+
+  #merge(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+    const [winner, ...others] = sides
+      .map(({ value }) => value)
+      .toSorted((left, right) => this.#decode(right).changedMs - this.#decode(left).changedMs);
+    if (winner !== undefined && others.some((other) => !sameBytes(other, winner))) dropped?.();
+    return winner;
+  }
+
+  #decode(bytes: Uint8Array | undefined): DesiredSpec {
+    return bytes === undefined ? emptySpec : this.#deps.wire.decode(bytes);
+  }
+}
+
+/** Whether an encoded row is a tombstone, which has no values. */
+export function isRemoved(bytes: Uint8Array, wire: DirectoryWire): boolean {
+  return bytes.length <= tombstoneBytesMax && !hasValues(wire.decode<DesiredSpec>(bytes));
+}

@@ -1,0 +1,138 @@
+import { findTenant, stripTenantPrefixes } from '../../../base/tenant-names.js';
+import type { DeviceCommandOutcome } from '../api.js';
+import { canBeQueued, failure } from '../directory/command-outcome.js';
+import { CommandSender } from '../directory/command-sender.js';
+import type { DeviceRecord } from '../directory/device-record.js';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
+import type { DirectoryOwner } from '../directory/directory-owner.js';
+import type { Holders } from '../directory/holders.js';
+import { beginNote } from '../directory/note-command.js';
+import type { Claim } from '../machine/presence.js';
+import { beginWrite, endWrite, type Goal, type Review, type WriteResult } from './machine/device-sync.js';
+import { optionsOf, type Values } from './machine/desired-spec.js';
+
+/** A review together with the goal on which it is based. */
+export type Reviewed = Review & { readonly goal: Goal | undefined };
+
+const replyTimeoutMs = 10_000;
+/** Costs in the directory's work budget: updating a record and sending a command each count as one typical device. */
+const recordCost = 1;
+const commandCost = 1;
+
+/** Writes the desired values to a device, one attempt at a time. Runs on the owner of the device's record. */
+export class DesiredWriter {
+  readonly #context: DirectoryContext;
+  readonly #owner: DirectoryOwner;
+  readonly #holders: Holders;
+  readonly #sender: CommandSender;
+  readonly #review: (name: string, record: DeviceRecord) => Reviewed;
+
+  constructor(
+    context: DirectoryContext,
+    owner: DirectoryOwner,
+    holders: Holders,
+    review: (name: string, record: DeviceRecord) => Reviewed,
+  ) {
+    this.#context = context;
+    this.#owner = owner;
+    this.#holders = holders;
+    this.#sender = new CommandSender(context, holders);
+    this.#review = review;
+  }
+
+  /** Sends nothing unless a write is due. Rejects if the record cannot be read or written. */
+  async attempt(name: string): Promise<void> {
+    const { clock, random, throttle, count } = this.#context;
+    const { records } = this.#owner;
+    await throttle.awaitTurn(recordCost + commandCost + records.weigh(name));
+    await this.#fetchValues(name);
+    const before = records.read(name);
+    const { sync, write, goal } = this.#review(name, before);
+    const { claim } = before;
+    if (sync === undefined || write === undefined || write.dueMs > clock.wallMs() || claim?.session === undefined) {
+      return;
+    }
+    const begun = beginWrite(sync, claim.session, clock.wallMs(), random);
+    // Store the attempt first: an owner that has lost the slot fails here, and so never sends outdated values.
+    await records.write([{ name, before, after: { ...before, sync: begun } }]);
+    count('wanted-written');
+    const outcome = await this.#sendAll(name, claim, write.values);
+    await throttle.awaitTurn(recordCost + records.weigh(name));
+    const present = records.read(name);
+    const end = toWriteResult(
+      name,
+      outcome,
+      Object.keys(write.values).some((one) => optionsOf(goal ?? {}, one)?.confirm === 'delivery'),
+    );
+    if (end.kind === 'refused') count('wanted-refused');
+    const ended = present.sync && endWrite(present.sync, begun, end, { nowMs: clock.wallMs(), random });
+    if (ended !== present.sync) await records.write([{ name, before: present, after: { ...present, sync: ended } }]);
+  }
+
+  /**
+   * Before a retry, fetches the values that the device's node has not forwarded yet. They can be buffered for longer
+   * than the backoff, and a device that has reported in time would get the write again.
+   */
+  async #fetchValues(name: string): Promise<void> {
+    const { records } = this.#owner;
+    const record = records.read(name);
+    const { claim } = record;
+    if ((record.sync?.tries ?? 0) === 0 || claim?.session === undefined || claim.isOld === true) return;
+    const unsent = await this.#holders
+      .activity(claim.node, name)
+      .catch((error: unknown) => reportRetry(this.#context, error));
+    if (unsent === undefined || unsent.values.length === 0) return;
+    await this.#context.throttle.awaitTurn(recordCost + records.weigh(name));
+    // Apply the values only if the connection is unchanged. Otherwise the name may belong to another device by now.
+    const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
+    if (records.read(name).claim?.session === claim.session) await this.#owner.applyUpdates([update]);
+  }
+
+  /**
+   * Sends all values in one write, and one by one if that is invalid. Some protocols write only one property at a time,
+   * and one invalid value must not block the others.
+   */
+  async #sendAll(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
+    if ((await this.#context.hold.isUpdating?.(name)) === true) return failure('overloaded', 'it updates its firmware');
+    const whole = await this.#send(name, claim, values);
+    if (!isInvalid(whole) || Object.keys(values).length === 1) return whole;
+    let result: DeviceCommandOutcome | undefined;
+    for (const [property, value] of Object.entries(values)) {
+      await this.#context.throttle.awaitTurn(commandCost);
+      const outcome = await this.#send(name, claim, { [property]: value });
+      if (outcome.status === 'failed' && !isInvalid(outcome)) return outcome;
+      if (result?.status !== 'failed') result = outcome;
+    }
+    return result ?? whole;
+  }
+
+  async #send(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
+    // Pass a deep copy, because a protocol may modify its input, and many devices share these values.
+    const input: unknown = JSON.parse(JSON.stringify(values));
+    const note = beginNote(this.#context, name, { name: 'write', input: values, node: this.#context.self.name });
+    const outcome = await this.#sender.send(name, claim, {
+      name: 'write',
+      input,
+      wait: 'replied',
+      timeoutMs: replyTimeoutMs,
+    });
+    if (!canBeQueued(outcome) && !isInvalid(outcome)) note?.(outcome);
+    return outcome;
+  }
+}
+
+function isInvalid(outcome: DeviceCommandOutcome): boolean {
+  return outcome.status === 'failed' && outcome.reason === 'invalid';
+}
+
+function toWriteResult(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: boolean): WriteResult {
+  if (outcome.status !== 'failed') return { kind: 'taken', countsAsDelivery };
+  if (outcome.reason !== 'refused' && outcome.reason !== 'invalid') {
+    return { kind: canBeQueued(outcome) ? 'unsent' : 'unknown' };
+  }
+  const tenant = findTenant(name);
+  return {
+    kind: 'refused',
+    why: (tenant === undefined ? outcome.message : stripTenantPrefixes(tenant, outcome.message)).slice(0, 200),
+  };
+}

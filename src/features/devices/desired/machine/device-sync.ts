@@ -1,0 +1,181 @@
+import { withoutUndefined } from '../../../../base/option-checks.js';
+import type { Random } from '../../../../base/random.js';
+import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
+import type { WantedState } from '../../api/desired-state.js';
+import { isReached, optionsOf, type Values, type DesiredSpec } from './desired-spec.js';
+
+/** The effective desired values of one device, merged from its own, those of its labels and those of its product. */
+export interface Goal extends Pick<DesiredSpec, 'values' | 'options'> {
+  /** Hash of the other fields. Never 0. */
+  readonly digest: number;
+  /** Reason why some desired values were omitted. */
+  readonly fault?: string | undefined;
+}
+
+/**
+ * Progress of a device towards its goal. It is stored in the device's record, so that the next owner continues with the
+ * same backoff.
+ */
+export interface Sync {
+  readonly version: number;
+  /** Digest of the goal, or 0 if the device no longer has desired values. */
+  readonly digest: number;
+  readonly state?: WantedState | undefined;
+  /** Number of writes of this version that were sent, or may have been. */
+  readonly tries?: number | undefined;
+  /** Number of consecutive attempts that could not be sent. */
+  readonly misses?: number | undefined;
+  /** Start time of the last attempt. `session` is the connection that it used. */
+  readonly triedMs?: number | undefined;
+  readonly session?: number | undefined;
+  /** End of the backoff after the last attempt. */
+  readonly dueMs?: number | undefined;
+  /** Reason for which the device or its protocol refused the last write. */
+  readonly refusal?: string | undefined;
+  /** Connection on which a write last succeeded. Set only for values with `confirm: 'delivery'`. */
+  readonly deliveredTo?: number | undefined;
+}
+
+/** Current information about a device, from which `reviewSync` decides. */
+export interface SyncInput {
+  readonly goal: Goal | undefined;
+  readonly reported: ReadonlyMap<string, unknown>;
+  /** The device's connection, if it has one. */
+  readonly session: number | undefined;
+  readonly isOnline: boolean;
+  readonly nowMs: number;
+}
+
+/** A write, and the earliest time at which to send it. */
+export interface PlannedWrite {
+  readonly values: Values;
+  readonly dueMs: number;
+}
+
+/** Result of `reviewSync`. `sync` is the same object as the stored one if nothing has changed. */
+export interface Review {
+  readonly sync: Sync | undefined;
+  readonly write?: PlannedWrite;
+}
+
+/** Result of a write. With `unknown`, it may or may not have arrived. */
+export type WriteResult =
+  | { readonly kind: 'taken'; readonly countsAsDelivery: boolean }
+  | { readonly kind: 'refused'; readonly why: string }
+  | { readonly kind: 'unsent' | 'unknown' };
+
+const pauseMsMax = 3_600_000;
+const writeBackoff: Backoff = { backoffMs: 10_000, backoffMaxMs: pauseMsMax };
+/**
+ * Backoff after a write that could not be sent. It starts short, because a device often reports before it subscribes to
+ * its commands.
+ */
+const missBackoff: Backoff = { backoffMs: 500, backoffMaxMs: pauseMsMax };
+/**
+ * Time after a write from which a new divergence resets the backoff. If a device diverges sooner, something else is
+ * probably changing its values.
+ */
+const stableMs = 600_000;
+/**
+ * Number of tries for which a new connection gets a write immediately. After that it gets one only once per
+ * `reconnectWriteIntervalMs`, because the write may be what restarts the device.
+ */
+const promptTriesMax = 3;
+const reconnectWriteIntervalMs = 60_000;
+
+/**
+ * Computes the sync state of a device, and the write to send to it. Idempotent: reviewing its own result changes
+ * nothing.
+ */
+export function reviewSync(stored: Sync | undefined, input: SyncInput): Review {
+  const { goal, nowMs } = input;
+  if (goal === undefined) {
+    return { sync: stored === undefined || stored.digest === 0 ? stored : beginVersion(stored, 0, nowMs) };
+  }
+  const present = stored?.digest === goal.digest ? stored : beginVersion(stored, goal.digest, nowMs);
+  const differing = listDiffering(present, goal, input);
+  const sync = withState(present, goal, differing.length > 0, nowMs);
+  if (differing.length === 0 || !input.isOnline) return { sync };
+  return { sync, write: { values: Object.fromEntries(differing), dueMs: findDueMs(sync, input) } };
+}
+
+/**
+ * Records that a write is about to be sent. It counts as a try immediately, because this node may die before the write
+ * ends.
+ */
+export function beginWrite(sync: Sync, session: number, nowMs: number, random: Pick<Random, 'below'>): Sync {
+  const { tries = 0 } = sync;
+  return withoutUndefined({
+    ...sync,
+    tries: tries + 1,
+    misses: session === sync.session ? sync.misses : undefined,
+    triedMs: Math.floor(nowMs),
+    session,
+    dueMs: Math.floor(nowMs + retryDelayMs(writeBackoff, tries, random)),
+  });
+}
+
+/**
+ * Records the result of the write for which `beginWrite` returned `begun`. Returns `sync` itself if nothing changes,
+ * such as when the goal has changed meanwhile.
+ */
+export function endWrite(
+  sync: Sync,
+  begun: Sync,
+  end: WriteResult,
+  { nowMs, random }: { readonly nowMs: number; readonly random: Pick<Random, 'below'> },
+): Sync {
+  if (sync.version !== begun.version || sync.triedMs !== begun.triedMs) return sync;
+  const { tries = 1, misses = 0 } = sync;
+  if (end.kind === 'refused') return change(sync, { misses: undefined, refusal: end.why });
+  if (end.kind === 'taken') {
+    const deliveredTo = end.countsAsDelivery ? begun.session : sync.deliveredTo;
+    return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
+  }
+  if (end.kind === 'unknown') return change(sync, { misses: undefined });
+  const dueMs = Math.floor(nowMs + retryDelayMs(missBackoff, misses, random));
+  return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
+}
+
+/** Merges two sync states after a partition. The higher version wins. */
+export function mergeSyncs(one: Sync | undefined, other: Sync | undefined): Sync | undefined {
+  return (other?.version ?? 0) > (one?.version ?? 0) ? other : one;
+}
+
+/**
+ * Starts a new version. It is at least the time in seconds, so it keeps growing even if the record is lost, and fits
+ * into 32 bits.
+ */
+function beginVersion(stored: Sync | undefined, digest: number, nowMs: number): Sync {
+  return { version: Math.max((stored?.version ?? 0) + 1, Math.floor(nowMs / 1000)), digest };
+}
+
+function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }: SyncInput): [string, unknown][] {
+  // A delivery counts only for its connection, because a device that never reports a value may lose it when it
+  // reconnects.
+  const isDelivered = deliveredTo !== undefined && deliveredTo === (session ?? deliveredTo);
+  return Object.entries(goal.values).filter(([name, value]) => {
+    const options = optionsOf(goal, name);
+    if (options?.confirm === 'delivery' && !reported.has(name)) return !isDelivered;
+    return !isReached(value, reported.get(name), options?.tolerance);
+  });
+}
+
+function withState(sync: Sync, { fault }: Goal, differs: boolean, nowMs: number): Sync {
+  if (!differs) return change(sync, { state: fault === undefined ? 'in-sync' : 'refused', refusal: undefined });
+  const state = (fault ?? sync.refusal) === undefined ? 'pending' : 'refused';
+  const wasStable = sync.state === 'in-sync' && nowMs - (sync.triedMs ?? 0) >= stableMs;
+  return change(sync, wasStable ? { state, tries: undefined, misses: undefined, dueMs: undefined } : { state });
+}
+
+function findDueMs({ tries = 0, triedMs = 0, dueMs = 0, session }: Sync, input: SyncInput): number {
+  // Ignore a due time that comes from an earlier owner whose clock was far ahead.
+  if (dueMs > input.nowMs + 2 * pauseMsMax) return 0;
+  if (session === input.session) return dueMs;
+  return tries < promptTriesMax ? 0 : Math.min(dueMs, triedMs + reconnectWriteIntervalMs);
+}
+
+function change(sync: Sync, fields: Partial<Sync>): Sync {
+  const isSame = Object.entries(fields).every(([name, value]) => Reflect.get(sync, name) === value);
+  return isSame ? sync : withoutUndefined({ ...sync, ...fields });
+}

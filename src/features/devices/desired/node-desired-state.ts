@@ -1,0 +1,191 @@
+import { throwRefusal } from '../../../cluster/access/usage.js';
+import { ClusterError } from '../../../base/errors.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { createSerializer } from '../../../base/time/serializer.js';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import type { WantedValues, WantOptions } from '../api.js';
+import { type Products, productsOf } from '../api/node-products.js';
+import type { DesiredStateParts } from '../directory/node-devices.js';
+import { Rounds } from '../directory/rounds.js';
+import { DesiredCache } from './desired-cache.js';
+import {
+  applyDesiredChange,
+  hasValues,
+  emptySpec,
+  type DesiredSpec,
+  type DesiredChange,
+} from './machine/desired-spec.js';
+import type { RunningDesiredState } from './desired-state-loader.js';
+import { DesiredReconciler } from './desired-reconciler.js';
+import {
+  checkByModels,
+  checkOwnName,
+  checkSize,
+  listUnlisted,
+  type Target,
+  toChange,
+  toTarget,
+} from './desired-checks.js';
+import { DesiredTable } from './desired-table.js';
+import { deviceMetrics } from '../device-metrics.js';
+
+/** Entry point of the lazily loaded desired-state code (`desiredStateExtension`). */
+export function extend(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
+  return (parts) => new NodeDesiredState(host, parts);
+}
+
+const restoreBatchSize = 64;
+
+/**
+ * Desired state on one node. It applies changes, keeps its cache in sync with the table of products and labels
+ * (`DesiredTable`), and reconciles the devices whose records this node owns (`DesiredReconciler`).
+ */
+class NodeDesiredState implements RunningDesiredState {
+  readonly known: Promise<void>;
+  readonly #parts: DesiredStateParts;
+  readonly #products: Products;
+  readonly #table: DesiredTable;
+  readonly #cache: DesiredCache;
+  readonly #records: DesiredReconciler;
+  readonly #rounds: Rounds;
+  readonly #metrics: CounterMetrics;
+  readonly #serialize = createSerializer();
+  /** A queued read of the table that has not started yet. All callers of `refresh` share it until it starts. */
+  #queuedRead: Promise<void> | undefined;
+  /** Digest of the table at the last read. The owner sends no rows while it still matches. */
+  #digest: number | undefined;
+  #onKnown: () => void = () => undefined;
+
+  constructor(host: FeatureHost, parts: DesiredStateParts) {
+    const { context, deps, owner } = parts;
+    this.#parts = parts;
+    this.#products = productsOf(host);
+    this.#table = new DesiredTable(context, deps);
+    this.#cache = new DesiredCache(context, deps.wire);
+    this.#records = new DesiredReconciler(context, owner, deps.holders, this.#cache);
+    this.known = new Promise((resolve) => {
+      this.#onKnown = resolve;
+    });
+    this.#rounds = new Rounds(context, 500, () => this.#check());
+    this.#rounds.restart(0);
+    owner.changeDesiredValues = (name, change) => this.#changeOwned(name, change);
+    this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#records.size)]);
+  }
+
+  async setDesired(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
+    const target = toTarget(given);
+    checkOwnName(target);
+    const change = toChange(values, options);
+    checkByModels(target, change.values, this.#products);
+    const older = this.#parts.deps.holders.listWithoutDesiredState();
+    if (older.length > 0) {
+      const text = `the devices of ${older.join(', ')} would not get desired values: upgrade these nodes first`;
+      throw new ClusterError('incompatible', text);
+    }
+    if (target.kind === 'device') await this.#register(target.name);
+    const { wish } = await this.#change(target, change);
+    const unlisted = listUnlisted(target, change.values, this.#products);
+    return { target: target.name, ...wish, ...(unlisted.length > 0 && { unlisted }) };
+  }
+
+  async removeDesired(given: unknown): Promise<boolean> {
+    return (await this.#change(toTarget(given), {})).isChanged;
+  }
+
+  async list(given: unknown, tenant: string | undefined): Promise<readonly WantedValues[]> {
+    const target = given === undefined ? undefined : toTarget(given);
+    if (target?.kind === 'device') {
+      const { wish } = (await this.#parts.owner.call(target.name, 'get', {})).record;
+      return hasValues(wish) ? [{ target: target.name, ...wish }] : [];
+    }
+    await this.refresh();
+    return this.#cache.list((one) => (target === undefined ? findTenant(one) === tenant : one === target.name));
+  }
+
+  refresh(): Promise<void> {
+    this.#queuedRead ??= this.#serialize(() => {
+      this.#queuedRead = undefined;
+      return this.#read();
+    });
+    return this.#queuedRead;
+  }
+
+  onMembersChanged(): void {
+    this.#rounds.restart();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+    this.#table.stop();
+    this.#records.stop();
+    this.#metrics.stop();
+  }
+
+  async #change(
+    { kind, name }: Target,
+    change: DesiredChange,
+  ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
+    const { owner, deps } = this.#parts;
+    if (kind === 'device') return owner.call(name, 'want', change);
+    const result = await this.#table.call(name, 'change', { ...change, known: this.#cache.find(name) });
+    // Refresh all nodes now, because the caller may count the pending devices next. The owner of the table later
+    // notifies any node that does not respond.
+    await deps.holders.refreshDesiredValues();
+    return result;
+  }
+
+  /**
+   * Creates a directory entry for a device that has connected but has none. Otherwise it would be deleted after some
+   * days offline, along with its desired values.
+   */
+  async #register(name: string): Promise<void> {
+    const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
+    if (entry === undefined && claim !== undefined) await this.#parts.put(name);
+  }
+
+  /** Changes the desired values of one device. Runs on the owner of the device's record. */
+  async #changeOwned(
+    name: string,
+    change: DesiredChange,
+  ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
+    const { context, owner, deps } = this.#parts;
+    const before = owner.records.read(name);
+    if (before.entry === undefined && change.values !== undefined) {
+      throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
+    }
+    const current = before.wish ?? emptySpec;
+    // The timestamp must not precede the last removal of the device, or a merge would drop the values.
+    const spec = applyDesiredChange(current, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
+    if (spec === current) return { wish: spec, isChanged: false };
+    checkSize(spec.values);
+    const findGrowth = (): number => deps.wire.encode(spec).length - deps.wire.encode(current).length;
+    throwRefusal(owner.records.findRefusal(name, 'asked', findGrowth));
+    await owner.records.write([{ name, before, after: { ...before, wish: spec } }]);
+    return { wish: spec, isChanged: true };
+  }
+
+  async #check(): Promise<void> {
+    await this.refresh();
+    this.#records.followModels();
+  }
+
+  async #read(): Promise<void> {
+    const { digest, isPartial, rows } = await this.#table.call('table', 'read', this.#digest);
+    if (rows === undefined) return;
+    // A partial table means that both of its replicas are lost, or are on the other side of a partition. Restore it
+    // from this node's cache.
+    const lost = isPartial ? this.#cache.listNewerThan(rows) : [];
+    for (let at = 0; at < lost.length; at += restoreBatchSize) {
+      await this.#table.call('table', 'restore', lost.slice(at, at + restoreBatchSize));
+    }
+    const tenants = this.#cache.replace(new Map([...rows, ...lost]));
+    this.#digest = digest;
+    const { records } = this.#parts.owner;
+    // No record was reviewed before the first read, because each would have seemed to have no goal.
+    if (records.reviewer === undefined) this.#records.walkAll();
+    else this.#records.walkTenants(tenants);
+    records.reviewer = this.#records;
+    this.#onKnown();
+  }
+}

@@ -1,0 +1,170 @@
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { stripTenantPrefixes } from '../../../base/tenant-names.js';
+import type {
+  DeviceClient,
+  DeviceRef,
+  DirectoryAnswer,
+  DirectoryQuestion,
+  MessageOutcome,
+  Sessions,
+  TransportMessage,
+} from '../api/device.js';
+import { findName, refToName } from '../directory/device-name.js';
+import type { GatewayHost } from '../directory/gateway-host.js';
+import type { GatewayCounters } from './gateway-counters.js';
+import { orderKeyOf, type OnlineDevices } from './online-devices.js';
+import type { ServiceRequestHandler } from './service-request-handler.js';
+import type { DeviceServiceRequest } from '../api/service-requests.js';
+
+/** Looks up what a protocol needs from the device directory. Rejects if the records are unavailable. */
+export type QueryDirectory = (request: DirectoryQuestion) => Promise<DirectoryAnswer>;
+
+export interface DirectoryRequestDeps {
+  /** The protocol's topics may also be used as ordinary topics of a broker. */
+  readonly hasPlainTopics: boolean;
+  readonly host: GatewayHost;
+  readonly sessions: Sessions;
+  readonly devices: OnlineDevices;
+  readonly counters: GatewayCounters;
+  readonly ask?: QueryDirectory | undefined;
+  readonly services?: ServiceRequestHandler | undefined;
+}
+
+/** The client that sent a request, and the message that contained it. */
+export interface Requester {
+  readonly client: DeviceClient;
+  readonly message: TransportMessage;
+  readonly allows: (device: DeviceRef) => boolean;
+}
+
+/**
+ * A request that was refused or has failed, with the outcome for the client. If `why` is undefined, the message was not
+ * a request but an ordinary message of a broker.
+ */
+export interface RefusedRequest {
+  readonly outcome: MessageOutcome;
+  readonly why?: string;
+}
+
+/** Max bytes of a file in a response to a datagram. It is small because the source address can be spoofed. */
+const datagramBytesMax = 1024;
+
+/**
+ * Handles a directory request of a client. The client gets data only about a device that it is authorized for, or that
+ * it carries as a child.
+ */
+export async function handleDirectoryRequest(
+  deps: DirectoryRequestDeps,
+  requester: Requester,
+  request: DirectoryQuestion,
+): Promise<DirectoryAnswer | RefusedRequest> {
+  const { device, asks } = request;
+  if (asks !== undefined && asks.kind !== 'attributes') return admitAndCallService(deps, requester, device, asks);
+  const name = orderKeyOf(device);
+  if (!isAuthorizedFor(deps, requester, device)) return { outcome: 'not-authorized', why: name };
+  try {
+    const attributes = (await deps.ask?.(request)) ?? {};
+    // The directory returns no settings to a gateway that is not the parent of the device.
+    if (asks === undefined || attributes.settings === undefined) return attributes;
+    return { ...attributes, ...(await deps.services?.handle(device, asks, requester.client, 0)) };
+  } catch (error) {
+    return { outcome: 'retry', why: `the directory cannot answer for ${name}: ${errorText(error)}` };
+  }
+}
+
+function isAuthorizedFor(
+  { sessions }: DirectoryRequestDeps,
+  { allows, client }: Requester,
+  device: DeviceRef,
+): boolean {
+  return allows(device) || sessions.find(device)?.client === client;
+}
+
+async function admitAndCallService(
+  deps: DirectoryRequestDeps,
+  requester: Requester,
+  device: DeviceRef,
+  request: DeviceServiceRequest,
+): Promise<DirectoryAnswer | RefusedRequest> {
+  const { client } = requester;
+  // Provisioning needs no permission besides the secret of the product, which the provisioning service verifies.
+  const isEnrolling =
+    request.kind === 'provision' && client.pass?.enrol !== undefined && findName(client.user) === refToName(device);
+  if (isEnrolling || request.kind === 'provision-by-key') return callService(deps, requester, device, request);
+  const name = orderKeyOf(device);
+  const isAllowed = isAuthorizedFor(deps, requester, device);
+  // `firmware-part` comes from a ThingsBoard topic, which ordinary clients never use.
+  const mayBePlain = deps.hasPlainTopics && request.kind !== 'firmware-part';
+  if (mayBePlain && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
+  if (!isAllowed) return { outcome: 'not-authorized', why: name };
+  const verdict = deps.sessions.find(device)?.client === client ? 'admitted' : await deps.host.admit(device);
+  if (verdict === 'admitted') return callService(deps, requester, device, request);
+  if (verdict !== 'unavailable') return { outcome: 'not-authorized', why: `the device directory refuses ${name}` };
+  return toFailure(
+    deps,
+    requester,
+    device,
+    new ClusterError('unavailable', 'the record of the device is out of reach'),
+  );
+}
+
+async function isDevice(
+  { devices, sessions, host }: DirectoryRequestDeps,
+  client: DeviceClient,
+  device: DeviceRef,
+): Promise<boolean> {
+  if (client.user === orderKeyOf(device) || devices.isDevice(device)) return true;
+  return (sessions.find(device)?.client === client && client.takesCommands === true) || host.isKnown(device);
+}
+
+async function callService(
+  deps: DirectoryRequestDeps,
+  requester: Requester,
+  device: DeviceRef,
+  request: DeviceServiceRequest,
+): Promise<DirectoryAnswer | RefusedRequest> {
+  const { client, message } = requester;
+  const isDatagram = client.onlineForMs !== undefined && message.response === undefined;
+  const bytesMax = isDatagram ? datagramBytesMax : (message.response?.bytesMax ?? Infinity);
+  try {
+    const response = (await deps.services?.handle(device, request, client, bytesMax)) ?? {};
+    deps.counters.questionsAnswered += 1;
+    return response;
+  } catch (error) {
+    // ThingsBoard expects the failure of this request in the response body, not as a status.
+    const recipient = request.kind === 'provision-by-key' ? { client, message: {} } : requester;
+    return toFailure(deps, recipient, device, error);
+  }
+}
+
+/**
+ * Converts an error to the response for the device. A transport with responses (HTTP, CoAP) gets an error status,
+ * because an error in the body could be mistaken for the bytes of a file.
+ */
+function toFailure(
+  { counters, host }: DirectoryRequestDeps,
+  {
+    client: { tenant },
+    message,
+  }: { readonly client: DeviceClient; readonly message: Pick<TransportMessage, 'response'> },
+  device: DeviceRef,
+  error: unknown,
+): DirectoryAnswer | RefusedRequest {
+  counters.questionsFailed += 1;
+  // The message of any other error may reveal internals that a device must not see.
+  const { code, message: text } =
+    error instanceof ClusterError ? error : { code: 'internal', message: 'the node failed' };
+  const why = withoutCode(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
+  host.reportDrop(device, `a question failed: ${errorText(error)}`);
+  return message.response === undefined
+    ? { error: { code, message: why } }
+    : { outcome: outcomes[code] ?? 'retry', why };
+}
+
+const outcomes: Readonly<Record<string, MessageOutcome>> = {
+  'not-found': 'topic-invalid',
+  unauthorized: 'not-authorized',
+  'invalid-value': 'payload-invalid',
+  'invalid-options': 'payload-invalid',
+  'too-large': 'payload-invalid',
+};

@@ -1,0 +1,55 @@
+import { deviceTopics } from '../../../cluster/access/device-topics.js';
+import { isRecord } from '../../../config/field-errors.js';
+import { textToBytes } from '../../../base/text.js';
+import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
+import type { DeviceServiceRequest } from '../api/service-requests.js';
+
+/** The request names that can follow `{product}/{device}/ask/`. */
+export const requestNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware', 'provision']);
+
+/** Max length of a request id, which is echoed in the response. */
+const idLengthMax = 128;
+const ticketLengthMax = 4096;
+
+/** Decodes a device request of the JSON protocol. */
+export function decodeRequest(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
+  if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
+  const { id } = input;
+  if (id !== undefined && typeof id !== 'number' && (typeof id !== 'string' || id.length > idLengthMax)) {
+    return { fault: 'payload-invalid', why: `the id of a question is a string of up to ${idLengthMax} characters` };
+  }
+  const request = readInput(name, input);
+  if ('fault' in request) return request;
+  const topic = `${device.product}/${device.id}/${deviceTopics.answer}${name}`;
+  return {
+    kind: 'more',
+    needs: { device, asks: request },
+    read: (result) => (result ? toResponse(topic, id, result) : []),
+  };
+}
+
+function readInput(name: string, input: Readonly<Record<string, unknown>>): DeviceServiceRequest | DeviceFault {
+  if (name === 'wanted' || name === 'firmware') return { kind: name };
+  if (name === 'provision') return { kind: name, secretName: input['token'] === true ? 'accessToken' : 'password' };
+  const { ticket, offset = 0, length } = input;
+  if (typeof ticket === 'string' && ticket.length <= ticketLengthMax && isCount(offset) && isCount(length)) {
+    if (length > 0) return { kind: 'file', ticket, offset, length };
+  }
+  return { fault: 'payload-invalid', why: 'ask for a file with a ticket, an offset from 0 and a length from 1' };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+}
+
+function toResponse(topic: string, id: unknown, { error, part, wanted, firmware, issued }: DirectoryAnswer): Decoded {
+  const message = { qos: 0, headers: {}, isAnswer: true } as const;
+  if (part !== undefined) {
+    return {
+      kind: 'send',
+      message: { ...message, topic: `${topic}/${part.offset}`, payload: part.bytes, isBytes: true },
+    };
+  }
+  const response = error === undefined ? { id, output: wanted ?? firmware ?? issued ?? null } : { id, error };
+  return { kind: 'send', message: { ...message, topic, payload: textToBytes(JSON.stringify(response)) } };
+}

@@ -1,0 +1,41 @@
+import type { FeatureHost } from '../../../host/feature.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { serviceOverrides, type DeviceServices, deviceServices } from '../api/device-services.js';
+import { messageHoldOf } from '../api/message-hold.js';
+import { loadProvisioner } from '../api/provisioning.js';
+import type { NodeDevices } from '../directory/node-devices.js';
+import type { GatewayDeps } from './device-gateway.js';
+import { ServiceRequestHandler } from './service-request-handler.js';
+
+/**
+ * Returns the handlers with which a gateway serves the requests of devices. All gateways of a node share the request
+ * limits.
+ */
+export function requestHandlersOf(
+  node: HostNode,
+  devices: NodeDevices,
+): Required<Pick<GatewayDeps, 'ask' | 'services' | 'hold'>> {
+  const host = hostOf(node);
+  const create = (): ServiceRequestHandler =>
+    new ServiceRequestHandler({
+      clock: node.parts.clock,
+      load: () => loadServices(host),
+      loadProvisioner: () => loadProvisioner(node),
+      reportDrop: (device, why) => devices.host.reportDrop(device, why),
+    });
+  return {
+    ask: (request) => devices.handleLookup(request),
+    services: host.keep('answers for devices', create),
+    hold: messageHoldOf(node),
+  };
+}
+
+async function loadServices(host: FeatureHost): Promise<readonly Partial<DeviceServices>[]> {
+  const [parts, added] = await Promise.all([
+    host.loadExtensions(deviceServices),
+    host.loadExtensions(serviceOverrides),
+  ]);
+  const own: Partial<DeviceServices> = Object.assign({}, ...parts);
+  return [own, ...added.map((add) => add(own))];
+}

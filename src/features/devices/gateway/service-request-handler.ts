@@ -1,0 +1,137 @@
+import { emptyBytes } from '../../../base/bytes.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText } from '../../../base/errors.js';
+import type { DeviceServices, FilePart } from '../api/device-services.js';
+import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.js';
+import type { DeviceServiceRequest } from '../api/service-requests.js';
+import { refToName } from '../directory/device-name.js';
+import type { Provisioner } from '../provisioning/provisioner.js';
+import { orderKeyOf } from './online-devices.js';
+import { RequestLimiter } from './request-limiter.js';
+
+/** Max bytes of a file in one response. */
+const partBytesMax = 256 * 1024;
+/**
+ * Max bytes of firmware in one response. ThingsBoard clients request the whole firmware in one message, unless they are
+ * given a chunk size.
+ */
+const wholeBytesMax = 8 * 1024 * 1024;
+/** The size that a request reserves in the limiter if its response has no file chunk, or a smaller one. */
+const responseBytesMin = 32 * 1024;
+
+export interface ServiceRequestHandlerDeps {
+  readonly clock: Clock;
+  /** Loads the services. Called on the first request, so that a node without requests never loads them. */
+  readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
+  readonly loadProvisioner: () => Promise<Provisioner>;
+  readonly reportDrop: (device: DeviceRef, why: string) => void;
+}
+
+type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }>;
+
+/** Serves the requests of devices from `DeviceServices`. All gateways of a node share one instance. */
+export class ServiceRequestHandler {
+  readonly #deps: ServiceRequestHandlerDeps;
+  readonly #limiter: RequestLimiter;
+  #loading: Promise<DeviceServices> | undefined;
+
+  constructor(deps: ServiceRequestHandlerDeps) {
+    this.#deps = deps;
+    this.#limiter = new RequestLimiter(deps.clock);
+  }
+
+  /**
+   * `bytesMax` is the largest chunk that the transport can carry. Rejects with a `ClusterError`, or with whatever a
+   * service throws.
+   */
+  async handle(
+    device: DeviceRef,
+    request: DeviceServiceRequest,
+    client: DeviceClient,
+    bytesMax: number,
+  ): Promise<DirectoryAnswer> {
+    if (request.kind === 'provision') return this.#provision(device, request, client);
+    if (request.kind === 'provision-by-key') {
+      // Verify the secret first, so that unauthenticated clients use no capacity.
+      const admitted = (await this.#deps.loadProvisioner()).admitByKey(request, client.remote);
+      return {
+        issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), responseBytesMin, admitted.enrol) },
+      };
+    }
+    if (request.kind === 'attributes') return this.#readAttributes(device);
+    if (request.kind === 'firmware-part') return { part: await this.#readFirmware(device, request, bytesMax) };
+    if (request.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
+    if (request.kind !== 'file') return { firmware: await this.#run(device, 0, (all) => all.firmware(device)) };
+    const { ticket, offset, length } = request;
+    checkLength(length, Math.min(bytesMax, partBytesMax));
+    return { part: await this.#run(device, length, (all) => all.file(device, { ticket, offset, length })) };
+  }
+
+  async #provision(
+    device: DeviceRef,
+    { secretName }: RequestOfKind<'provision'>,
+    { pass }: DeviceClient,
+  ): Promise<DirectoryAnswer> {
+    const enrol = pass?.enrol;
+    if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
+    const secret = await this.#limiter.run(orderKeyOf(device), responseBytesMin, () =>
+      enrol(refToName(device), secretName),
+    );
+    return { issued: { [secretName]: secret } };
+  }
+
+  /**
+   * Reads desired values and the pending update, and tolerates failures, so that settings and latest values do not
+   * depend on a service. Anything missing here reaches the device as a command.
+   */
+  async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
+    const skip = (error: unknown): undefined => {
+      this.#deps.reportDrop(device, `its attributes lack desired values or an update: ${errorText(error)}`);
+      return undefined;
+    };
+    const [desired, firmware] = await Promise.all([
+      this.#run(device, 0, (all) => all.wanted(device)).catch(skip),
+      this.#run(device, 0, (all) => all.firmware(device)).catch(skip),
+    ]);
+    return { wanted: desired, firmware };
+  }
+
+  async #readFirmware(device: DeviceRef, request: RequestOfKind<'firmware-part'>, bytesMax: number): Promise<FilePart> {
+    const order = await this.#run(device, 0, (all) => all.firmware(device));
+    if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');
+    const { ticket, size: fileBytes } = order;
+    const { offset, length: requested = fileBytes, title = order.title, version = order.version } = request;
+    if (title !== order.title || version !== order.version) {
+      throw new ClusterError('invalid-value', 'the open update has another title or version');
+    }
+    const length = Math.min(requested, fileBytes - offset);
+    if (length <= 0) return { bytes: emptyBytes, offset, fileBytes };
+    checkLength(length, Math.min(bytesMax, wholeBytesMax));
+    return this.#run(device, length, async (all) => {
+      const bytes = new Uint8Array(length);
+      for (let done = 0; done < length; done += partBytesMax) {
+        const range = { ticket, offset: offset + done, length: Math.min(partBytesMax, length - done) };
+        const part = await all.file(device, range);
+        if (part.bytes.length !== range.length) throw new ClusterError('damaged', 'the file is not that of the update');
+        bytes.set(part.bytes, done);
+      }
+      return { bytes, offset, fileBytes };
+    });
+  }
+
+  #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
+    this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...defaultServices }, ...parts));
+    const loading = this.#loading;
+    return this.#limiter.run(orderKeyOf(device), Math.max(bytes, responseBytesMin), () => loading.then(work));
+  }
+}
+
+const defaultServices: DeviceServices = {
+  wanted: async () => ({ version: 0, values: {} }),
+  file: () => Promise.reject(new ClusterError('not-found', 'this node serves no files')),
+  firmware: async () => undefined,
+};
+
+function checkLength(length: number, max: number): void {
+  if (length > max) throw new ClusterError('too-large', `ask for at most ${max} bytes at a time`);
+}

@@ -1,0 +1,142 @@
+import { isRecord } from '../../../config/field-errors.js';
+import { findSpelling } from '../../../config/similar-names.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import type { Sliced } from '../../../base/time/slices.js';
+import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.js';
+import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
+import type { DocumentField } from './document-field.js';
+
+/**
+ * Reads `properties`, `events`, `commands` and `settings` in the native YAML format of scalebus. Like all model
+ * readers, it yields after each member.
+ */
+export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
+  return withoutUndefined({
+    properties: yield* readMembers(root.part('properties'), readValue),
+    events: yield* readMembers(root.part('events'), readEvent),
+    commands: yield* readMembers(root.part('commands'), readCommand),
+    settings: yield* readMembers(root.part('settings'), readValue),
+  });
+}
+
+function* readMembers<T>(
+  field: DocumentField,
+  read: (item: DocumentField) => Sliced<T>,
+): Sliced<Record<string, T> | undefined> {
+  const entries = field.given?.entries();
+  if (entries === undefined) return undefined;
+  const names = new Set(entries.map(([name]) => name));
+  // Names are trimmed, unless that would make a name empty or equal to another one.
+  const toName = (name: string): string => (name.trim() === '' || names.has(name.trim()) ? name : name.trim());
+  const members: [string, T][] = [];
+  for (const [name, item] of entries) {
+    members.push([toName(name), yield* read(item)]);
+    yield;
+  }
+  return Object.fromEntries(members);
+}
+
+function* readEvent(field: DocumentField): Sliced<EventModel> {
+  return withoutUndefined({ ...field.fields(eventFields, ['data']), data: yield* findValue(field.part('data')) });
+}
+
+function* readCommand(field: DocumentField): Sliced<CommandModel> {
+  const given = field.fields(commandFields, ['input', 'output']);
+  return withoutUndefined({
+    ...given,
+    input: yield* findValue(field.part('input')),
+    output: yield* findValue(field.part('output')),
+  });
+}
+
+const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
+
+/** The limits that a value of each type can have. */
+export const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
+  number: ['min', 'max', 'oneOf'],
+  integer: ['min', 'max', 'oneOf'],
+  boolean: [],
+  text: ['lengthMax', 'oneOf'],
+  time: [],
+  object: ['fields', 'items'],
+  list: ['lengthMax', 'items'],
+  any: [],
+};
+
+function* findValue(field: DocumentField): Sliced<ValueModel | undefined> {
+  return field.given && (yield* readValue(field));
+}
+
+/** Reads a value model in one of three forms: a type name, a map with `type`, or the fields of an object. */
+function* readValue(field: DocumentField): Sliced<ValueModel> {
+  if (!isRecord(field.value)) return { type: field.word(valueTypes) };
+  // The field names of an object are user-defined, so only the exact spelling `type` marks a type.
+  if (typeof field.at('type').value !== 'string') return yield* readFields(field);
+  const { type, title, unit, lengthMax, write, required } = field.fields(valueFields, [
+    'min',
+    'max',
+    'oneOf',
+    'fields',
+    'items',
+  ]);
+  for (const [name, limit] of field.entries()) {
+    const known = findSpelling(name, limits);
+    if (known !== undefined && !limitsOf[type].includes(known)) throw limit.error(`the type ${type} has no such field`);
+  }
+  const oneOf = field.part('oneOf').given?.items();
+  if (oneOf?.length === 0) throw field.part('oneOf').error('give at least one choice');
+  return withoutUndefined({
+    type,
+    title,
+    unit,
+    ...readRange(field),
+    lengthMax,
+    oneOf: oneOf && (yield* readEach(oneOf, (item) => (type === 'text' ? item.text() : item.number()))),
+    fields: yield* readMembers(field.part('fields'), readValue),
+    items: yield* findValue(field.part('items')),
+    write,
+    required,
+  });
+}
+
+function* readFields(field: DocumentField): Sliced<ValueModel> {
+  const isTypeMissing = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
+    const { value } = field.at(name);
+    return value !== undefined && !isRecord(value) && !valueTypes.some((type) => type === value);
+  });
+  if (isTypeMissing) throw field.error(`give it a type, one of ${valueTypes.join(', ')}`);
+  return { type: 'object', fields: (yield* readMembers(field, readValue)) ?? {} };
+}
+
+export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'> {
+  const min = field.part('min').given?.number();
+  const max = field.part('max').given?.number();
+  if (min !== undefined && max !== undefined && max < min) throw field.part('max').expected(`at least ${min}`);
+  return withoutUndefined({ min, max });
+}
+
+/** Maps the items of a list, and yields after each. */
+export function* readEach<T>(items: readonly DocumentField[], read: (item: DocumentField) => T): Sliced<T[]> {
+  const values: T[] = [];
+  for (const item of items) {
+    values.push(read(item));
+    yield;
+  }
+  return values;
+}
+
+/** Reads a list in another platform's model into a map. Each item has its name in the field `key`. */
+export function* readListed<T>(
+  items: readonly DocumentField[],
+  key: string,
+  read: (item: DocumentField) => Sliced<T>,
+): Sliced<Record<string, T>> {
+  const found = new Map<string, T>();
+  for (const item of items) {
+    const name = item.at(key).name();
+    if (found.has(name)) throw item.at(key).error(`${name} is there twice`);
+    found.set(name, yield* read(item));
+    yield;
+  }
+  return Object.fromEntries(found);
+}

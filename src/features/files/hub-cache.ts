@@ -1,0 +1,311 @@
+import type { CancelTimer, Clock } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
+import { Listeners } from '../../base/listeners.js';
+import type { Logger } from '../../base/logger.js';
+import type { Secrets } from '../../base/secrets.js';
+import { every } from '../../base/time/every.js';
+import { retryPauseMs } from '../../base/time/retry.js';
+import { createFairSerializer } from '../../base/time/serializer.js';
+import { sleep, waitUntil } from '../../base/time/waiting.js';
+import { majorityMs } from '../../base/time/cautious-time.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import type { HubAccess } from '../edge/api/hub-files.js';
+import { hubCacheStreamPrefix } from './api/hub-cache-streams.js';
+import { ContentStream } from './content-stream.js';
+import type { DiskReserve } from './disk-reserve.js';
+import { isRetryable } from './files-caller.js';
+import { Lanes } from './lanes.js';
+import { verifySignedToken, createSignedToken, noContentError, parseSignedToken } from './signed-urls.js';
+import { partBytes, type Seal } from './wires.js';
+
+export interface HubCacheParts {
+  readonly self: string;
+  readonly streams: NodeStreams;
+  readonly hub: () => NonNullable<HubAccess['files']>;
+  readonly bytesMax: number;
+  readonly reserve: DiskReserve;
+  readonly clock: Clock;
+  readonly secrets: Secrets;
+  readonly logger: Logger;
+}
+
+/** One cached file content. */
+interface CacheEntry {
+  readonly content: string;
+  readonly stream: ContentStream;
+  readonly end: AbortController;
+  readonly changes: Listeners<undefined>;
+  size: number;
+  /**
+   * Metadata and signing key. For an incomplete entry from before a restart, it is missing until it is fetched from the
+   * hub.
+   */
+  seal: Seal | undefined;
+  /** Number of parts that may be served. The last part counts only once the checksum is verified. */
+  ready: number;
+  state: 'resting' | 'fetching' | 'complete';
+  usedAtMs: number;
+}
+
+const entriesMax = 100;
+const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
+/** Time for which a device waits for a part, and the delay between two attempts to fetch it. */
+const [partTimeoutMs, retryMs] = [60_000, 2000];
+/** Time for which a content that could not be stored is not fetched again. */
+const refusalMs = 60_000;
+/** Maximum number of tokens of unknown contents that wait to be checked at the hub: for one requester, and in total. */
+const [requesterLookupsMax, lookupsMax] = [1000, 10_000];
+
+/**
+ * On-disk cache of the hub's files on one edge node, so that a file crosses the link once however many devices download
+ * it.
+ *
+ * `open` fetches the seal of an unknown content from the hub. The seal has the signing key, so later tokens (`ticket`)
+ * are verified without the hub. The first `part` call starts the download, and each part is served as soon as it has
+ * arrived.
+ *
+ * States of an entry:
+ * - `resting`: incomplete, and no download is running.
+ * - `fetching`: downloading. It resumes after a lost link while a device waits.
+ * - `complete`: all parts are stored, and the hash is verified.
+ *
+ * The last part is never served before the hash is verified. The cache is limited by `bytesMax` and `entriesMax`, and
+ * evicts the least recently used entries.
+ */
+export class HubCache {
+  readonly #parts: HubCacheParts;
+  readonly #entries = new Map<string, CacheEntry>();
+  /** Recent permanent download errors by content id. */
+  readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(entriesMax);
+  readonly #serialize = createFairSerializer();
+  readonly #reads = new Lanes(4);
+  /** Number of queued seal requests by requester. */
+  readonly #lookups = new Map<string, number>();
+  #lookupCount = 0;
+  #stopRounds: CancelTimer | undefined;
+
+  constructor(parts: HubCacheParts) {
+    this.#parts = parts;
+  }
+
+  /** Loads the entries from before a restart. */
+  async start(): Promise<void> {
+    const { streams, clock, logger } = this.#parts;
+    for (const name of streams.local?.names().filter((one) => one.startsWith(hubCacheStreamPrefix)) ?? []) {
+      const entry = this.#add(name.split('.')[1] ?? '', name);
+      try {
+        const { size, parts, seal } = await entry.stream.readEnd();
+        Object.assign(entry, { size }, seal && { seal, ready: parts, state: 'complete' });
+      } catch (error) {
+        logger.warn('the copy of a file of the hub cannot be read, and is deleted', { stream: name, error });
+        await this.#drop(entry);
+      }
+    }
+    this.#stopRounds = every(clock, roundMs, () => void this.#tidy());
+  }
+
+  stop(): void {
+    this.#stopRounds?.();
+    for (const entry of this.#entries.values())
+      end(entry, new ClusterError('unavailable', 'this node of the edge stops'));
+  }
+
+  async open({ ticket: text, asker }: { readonly ticket: string; readonly asker: string }): Promise<Seal> {
+    const { secrets, clock } = this.#parts;
+    const ticket = parseSignedToken(text);
+    const seal = this.#entries.get(ticket.content)?.seal ?? (await this.#fetchSeal(ticket.content, text, asker));
+    verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
+    this.#use(ticket.content);
+    return seal;
+  }
+
+  async part({ content, index }: { readonly content: string; readonly index: number }): Promise<Uint8Array> {
+    const entry = this.#use(content);
+    const { signal } = entry.end;
+    const isSettled = (): boolean => index < entry.ready || signal.aborted;
+    if (entry.state === 'resting') void this.#fetch(entry);
+    if (!(await waitUntil(this.#parts.clock, partTimeoutMs, isSettled, (done) => entry.changes.add(done)))) {
+      throw new ClusterError('unavailable', 'the hub has not sent this part of the file yet: try again');
+    }
+    signal.throwIfAborted();
+    try {
+      return await this.#reads.run(content, () => entry.stream.readPart(index));
+    } catch (error) {
+      // Drop the entry, so that the next request fetches it again.
+      if (!isRetryable(error)) await this.#drop(entry);
+      throw error;
+    }
+  }
+
+  #use(content: string): CacheEntry {
+    const entry = this.#entries.get(content);
+    if (entry === undefined) throw this.#findRefusal(content) ?? noContentError();
+    entry.usedAtMs = this.#parts.clock.now();
+    return entry;
+  }
+
+  #findRefusal(content: string): ClusterError | undefined {
+    const refusal = this.#refusals.get(content);
+    if (refusal === undefined || this.#parts.clock.now() >= refusal.untilMs) return undefined;
+    return ClusterError.from(refusal.error, 'internal');
+  }
+
+  /**
+   * Fetches the seal of an unknown content. Only one request crosses the link at a time, with fair scheduling, so
+   * invalid tokens cannot saturate the link, and delay a valid one from another requester by only one round trip.
+   */
+  async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
+    const own = this.#lookups.get(requester) ?? 0;
+    if (
+      own >= requesterLookupsMax ||
+      (own > 0 && this.#lookupCount >= lookupsMax / 2) ||
+      this.#lookupCount >= lookupsMax
+    ) {
+      throw new ClusterError('overloaded', 'too many unknown tickets wait for the hub: try again');
+    }
+    this.#count(requester, 1);
+    try {
+      return await this.#serialize(
+        requester,
+        async () => this.#entries.get(content)?.seal ?? this.#admit(content, ticket),
+      );
+    } finally {
+      this.#count(requester, -1);
+    }
+  }
+
+  #count(requester: string, change: number): void {
+    const count = (this.#lookups.get(requester) ?? 0) + change;
+    this.#lookupCount += change;
+    if (count === 0) this.#lookups.delete(requester);
+    else this.#lookups.set(requester, count);
+  }
+
+  async #admit(content: string, ticket: string): Promise<Seal> {
+    const refusal = this.#findRefusal(content);
+    if (refusal !== undefined) throw refusal;
+    const seal = await this.#parts.hub().describe(ticket);
+    if (!this.#entries.has(content)) {
+      await this.#makeSpace(seal);
+      await this.#parts.reserve.check(seal.size);
+    }
+    const name = `${hubCacheStreamPrefix}${content}.${hashText(this.#parts.self) >>> 0}`;
+    Object.assign(this.#entries.get(content) ?? this.#add(content, name), { seal, size: seal.size });
+    return seal;
+  }
+
+  #add(content: string, name: string): CacheEntry {
+    const { streams, clock } = this.#parts;
+    const entry: CacheEntry = {
+      content,
+      stream: new ContentStream(streams, name),
+      end: new AbortController(),
+      changes: new Listeners(),
+      size: 0,
+      seal: undefined,
+      ready: 0,
+      state: 'resting',
+      usedAtMs: clock.now(),
+    };
+    this.#entries.set(content, entry);
+    return entry;
+  }
+
+  /** Evicts the least recently used entries. Those in use stay, or two files would evict each other repeatedly. */
+  async #makeSpace({ name, size }: Seal): Promise<void> {
+    const { bytesMax, clock } = this.#parts;
+    const entries = [...this.#entries.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
+    while (entries.length >= entriesMax || entries.reduce((sum, entry) => sum + entry.size, size) > bytesMax) {
+      const oldest = entries.shift();
+      if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partTimeoutMs) {
+        const text = `the edge has no space for file ${name} of its hub: raise the option files.hubMax`;
+        throw new ClusterError(size > bytesMax ? 'too-large' : 'overloaded', text);
+      }
+      await this.#drop(oldest);
+    }
+  }
+
+  /** Downloads a content. Resumes after a lost link for as long as a device waits. */
+  async #fetch(entry: CacheEntry): Promise<void> {
+    const { clock, logger } = this.#parts;
+    entry.state = 'fetching';
+    const hasEnded = (): boolean => entry.end.signal.aborted;
+    while (entry.seal !== undefined && !hasEnded() && clock.now() - entry.usedAtMs <= partTimeoutMs) {
+      try {
+        return await this.#transfer(entry, entry.seal);
+      } catch (error) {
+        if (hasEnded()) return;
+        if (isRetryable(error)) {
+          logger.debug('the transfer of a file from the hub was interrupted', { file: entry.seal.name, error });
+          await sleep(clock, retryPauseMs(clock, { budget: 'files', pause: retryMs }, error));
+        } else {
+          logger.warn('a file of the hub could not be fetched', { file: entry.seal.name, error });
+          this.#refusals.set(entry.content, { error, untilMs: clock.now() + refusalMs });
+          await this.#drop(entry, error);
+        }
+      }
+    }
+    entry.state = 'resting';
+  }
+
+  async #transfer(entry: CacheEntry, seal: Seal): Promise<void> {
+    const { stream, changes } = entry;
+    const count = Math.ceil(seal.size / partBytes);
+    const setReady = (ready: number): void => {
+      entry.ready = ready;
+      changes.tell(undefined);
+    };
+    await stream.create({ copies: 1 });
+    let from = Math.min(count, await stream.countRecords());
+    setReady(Math.min(from, count - 1));
+    const request = { ticket: this.#createToken(entry, seal), from };
+    for await (const part of from < count ? this.#parts.hub().read(request, entry.end.signal) : []) {
+      await this.#parts.reserve.append(stream, from, [part]);
+      from += 1;
+      setReady(Math.min(from, count - 1));
+    }
+    if ((await stream.measure()).sha256 !== seal.sha256) {
+      throw new ClusterError('damaged', `file ${seal.name} has come from the hub with another SHA-256`);
+    }
+    await stream.append(count, [seal]);
+    entry.state = 'complete';
+    setReady(count);
+  }
+
+  #createToken({ content }: CacheEntry, { key }: Seal): string {
+    return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
+  }
+
+  /** Deletes the unused entries, and those in use whose file the hub has replaced or removed. */
+  async #tidy(): Promise<void> {
+    const { clock, logger } = this.#parts;
+    for (const entry of this.#entries.values()) {
+      const idleMs = clock.now() - entry.usedAtMs;
+      try {
+        if (idleMs >= unusedMs) await this.#drop(entry);
+        else if (idleMs <= roundMs && entry.seal)
+          await this.#parts.hub().describe(this.#createToken(entry, entry.seal));
+      } catch (error) {
+        if (readField(error, 'code') === 'not-found') await this.#drop(entry);
+        else logger.debug('the hub did not say whether it still has a file', { error });
+      }
+    }
+  }
+
+  async #drop(entry: CacheEntry, why: unknown = noContentError()): Promise<void> {
+    if (this.#entries.get(entry.content) !== entry) return;
+    this.#entries.delete(entry.content);
+    end(entry, why);
+    await entry.stream.remove().catch((error: unknown) => {
+      const text = 'the copy of a file of the hub could not be deleted: remove its stream';
+      this.#parts.logger.warn(text, { stream: entry.stream.name, error });
+    });
+  }
+}
+
+function end(entry: CacheEntry, why: unknown): void {
+  entry.end.abort(why);
+  entry.changes.tell(undefined);
+}

@@ -1,0 +1,357 @@
+import type { Labels } from '../../../cluster/access/scope.js';
+import { boolean, data, fields, list, text } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
+import { createSharedYield } from '../../../base/time/turns.js';
+import { within } from '../../../base/time/waiting.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
+import { findLabel, toName } from '../../devices/api/device-names.js';
+import type {
+  HistoryAnswer,
+  HistoryCorrected,
+  HistoryEntry,
+  HistoryInfo,
+  HistoryPage,
+  HistoryPoint,
+  HistorySeries,
+} from '../api.js';
+import type { HistoryStores, NamedStore } from '../history-store.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import { QueryResultBuilder } from '../machine/query-result-builder.js';
+import { QueryResultCapacity } from '../machine/query-result-capacity.js';
+import { listPeriodsInSlices } from '../machine/periods.js';
+import { checkResultCost } from '../machine/query-cost.js';
+import type { WriteResult } from '../wires.js';
+import { AggregateReader } from './aggregate-reader.js';
+import { checkAge, checkPoint, weighPoint } from './check-point.js';
+import {
+  type QueryContext,
+  chooseDevices,
+  choosesAll,
+  chooseStores,
+  type ChosenDevices,
+  productOf,
+  requireDevices,
+  requireStore,
+  type StorePart,
+  toMovedNote,
+} from './choose-devices.js';
+import { catchUp, noteAge, noteSplitHours, toCompleteness } from './completeness.js';
+import { move, removeRange } from './corrections.js';
+import { type PagePosition, positionToToken, readToken } from './page-token.js';
+import {
+  type RangeRequest,
+  callerShape,
+  queryFields,
+  readEvery,
+  readRange,
+  readState,
+  type TimeRange,
+} from './query-fields.js';
+import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } from './read-lists.js';
+
+export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' | 'changeLatest'> {
+  readonly clock: Clock;
+  readonly stores: HistoryStores;
+  /** Returns the notes that currently apply to all histories. */
+  readonly findClusterNotes?: () => readonly string[];
+}
+
+/** A query whose devices and range are resolved, and whose stores have caught up. */
+interface PreparedQuery extends ChosenDevices {
+  readonly asking: QueryContext;
+  readonly range: TimeRange;
+  readonly completeUntilMs: number;
+}
+
+/** Maximum number of points in one call of `write`. */
+export const writtenPointsMax = 10_000;
+/** Timeout of the check for earlier data in another history. It is short, because the result waits for it. */
+const movedCheckTimeoutMs = 1000;
+
+const writeFields = fields({
+  ...callerShape,
+  points: list(data(), { required: true, max: writtenPointsMax }),
+  dryRun: boolean({ defaultValue: false }),
+  skipsFaults: boolean({ defaultValue: false }),
+  source: text(),
+});
+const removeFields = fields({ ...callerShape, device: data({ required: true }) });
+
+/**
+ * Runs the queries, writes and corrections of all histories on this node. `serve-history.ts` creates it. Its inputs are
+ * untrusted: each method validates them, and enforces their `scope` and `tenant`.
+ *
+ * Every query starts with `#prepare`, which resolves the range, waits for the stores to catch up, and selects the
+ * devices. The result says up to which time it is complete, and has notes on anything that is missing or estimated.
+ *
+ * All state of a query is in its `QueryContext`. Concurrent queries share only the heap limit (`#capacity`) and the time
+ * slices (`#yield`).
+ */
+export class HistoryQueries {
+  readonly #capacity = new QueryResultCapacity(readHeapLimit());
+  readonly #deps: HistoryQueriesDeps;
+  readonly #yield: () => Promise<void>;
+
+  constructor(deps: HistoryQueriesDeps) {
+    this.#deps = deps;
+    this.#yield = createSharedYield(deps.clock);
+  }
+
+  list(tenant: string | undefined): readonly HistoryInfo[] {
+    const infos = this.#deps.stores.list(tenant).map(toInfo);
+    return infos.toSorted((one, other) => (one.name < other.name ? -1 : 1));
+  }
+
+  async query(given: unknown, cancel: CancelToken): Promise<HistoryAnswer> {
+    const request = read(queryFields.query, given ?? {}, { of: 'a query' });
+    const { zone, by, fill, properties, valuesMax } = request;
+    const aggregates = [...new Set(request.aggregates)];
+    const requestedRange = readRange(request, majorityMs(this.#deps.clock));
+    const [every, state] = [readEvery(request.every, zone), readState(request.state)];
+    const periods = listPeriodsInSlices({ ...requestedRange, every, zone });
+    const startsMs = await finishWithPauses(periods, this.#yield);
+    const label = by.startsWith('label:') ? by.slice('label:'.length) : undefined;
+    const { asking, range, parts, labels, completeUntilMs } = await this.#prepare(request, cancel, {
+      range: requestedRange,
+      needsLabels: label !== undefined,
+      kept: 'summaries',
+    });
+    const isByLabel = label !== undefined || (by === 'all' && Object.keys(request.labels ?? {}).length > 0);
+    // Labels are private to each tenant, so equal labels of different tenants must form different groups.
+    const namesTenants =
+      isByLabel && new Set(chooseStores(asking.stores, request).map(({ tenant }) => tenant)).size > 1;
+    const groupOf = (device: string): string =>
+      toClusterName(namesTenants ? findTenant(device) : undefined, toGroup(by, label, device, labels.get(device)));
+    const groups = new Set(parts.flatMap(({ devices }) => devices.map(groupOf))).size;
+    const checkCost = (series: number): void =>
+      checkResultCost({ periods: startsMs.length, series, aggregates: aggregates.length }, valuesMax);
+    checkCost(groups * (properties?.length ?? 1));
+    const builder = new QueryResultBuilder({ startsMs, aggregates, fill, valuesMax });
+    const pause = (): Promise<void> => {
+      this.#capacity.check(reader);
+      return asking.pause();
+    };
+    const nowMs = majorityMs(this.#deps.clock);
+    const plan = { ...range, properties, startsMs, aggregates, every, zone, fill, state, nowMs };
+    const reader = new AggregateReader(plan, { ...asking, pause }, builder, groupOf);
+    try {
+      for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
+        noteSplitHours(asking.notes, store, plan, nowMs);
+        await reader.read(store, devices);
+      }
+      const series: HistorySeries[] = [];
+      for (const one of builder.finish()) {
+        series.push(one);
+        await asking.pause();
+      }
+      return { timesMs: startsMs, series, ...toCompleteness(completeUntilMs, asking.notes) };
+    } finally {
+      this.#capacity.release(reader);
+    }
+  }
+
+  async points(given: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryPoint>> {
+    const request = read(queryFields.points, given ?? {}, { of: 'points' });
+    const position = readToken(request.after, 'string');
+    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position });
+    const completeness = toCompleteness(completeUntilMs, asking.notes);
+    const items: HistoryPoint[] = [];
+    let weight = 0;
+    for await (const points of readPoints(asking, parts, { ...range, properties: request.properties }, position)) {
+      for (const point of points) {
+        const last = items.at(-1);
+        if (last !== undefined && (items.length === request.limit || weight > pageWeightMax)) {
+          return {
+            items,
+            next: positionToToken({ ...range, timeMs: last.timeMs, mark: last.device }),
+            ...completeness,
+          };
+        }
+        items.push(point);
+        weight += weighPoint(point);
+      }
+    }
+    return { items, ...completeness };
+  }
+
+  /** Streams all points of a range. The first page is empty, and has the notes. */
+  async *read(given: unknown, cancel: CancelToken): AsyncGenerator<HistoryPage<HistoryPoint>> {
+    const request = read(queryFields.read, given ?? {}, { of: 'read' });
+    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, {});
+    yield { items: [], ...toCompleteness(completeUntilMs, asking.notes) };
+    for await (const items of readPoints(asking, parts, { ...range, properties: request.properties })) {
+      yield { items, completeUntilMs };
+    }
+  }
+
+  async entries(given: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryEntry>> {
+    const request = read(queryFields.entries, given ?? {}, { of: 'entries' });
+    const position = readToken(request.after, 'number');
+    const isAll = choosesAll(request);
+    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position, isAll });
+    const stores = chooseStores(asking.stores, request);
+    const sources = isAll ? stores.map((store) => ({ store, devices: undefined })) : joinParts(parts);
+    const completeness = toCompleteness(completeUntilMs, asking.notes);
+    const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
+    const items: HistoryEntry[] = [];
+    let [weight, timeMs, mark] = [0, -1, 0];
+    const sorted = sources.toSorted((one, other) => (one.store.name < other.store.name ? -1 : 1));
+    for await (const entry of readEntries(asking, sorted, query)) {
+      if (items.length === request.limit || weight > pageWeightMax) {
+        return { items, next: positionToToken({ ...range, timeMs, mark }), ...completeness };
+      }
+      [timeMs, mark] = [entry.timeMs, entry.timeMs === timeMs ? mark + 1 : 1];
+      if (timeMs === position?.timeMs && mark <= Number(position.mark)) continue;
+      items.push(entry);
+      weight += weighEntry(entry);
+    }
+    return { items, ...completeness };
+  }
+
+  /** Writes points. Without `skipsFaults`, one invalid point fails the whole call. */
+  async write(given: unknown, cancel: CancelToken): Promise<WriteResult> {
+    const { points, scope, dryRun, skipsFaults } = read(writeFields, given ?? {}, { of: 'write' });
+    const context = this.#createContext(cancel);
+    const nowMs = majorityMs(this.#deps.clock);
+    const errors: WriteResult['faults'][number][] = [];
+    const byStore = new Map<string, { readonly store: NamedStore; readonly points: HistoryPoint[] }>();
+    for (const [index, one] of points.entries()) {
+      try {
+        const point = checkPoint(one);
+        const store = requireStore(context.stores, productOf(point.device));
+        checkAge(point, store, nowMs);
+        if (byStore.get(store.name)?.points.push(point) === undefined) {
+          byStore.set(store.name, { store, points: [point] });
+        }
+      } catch (cause) {
+        const { code, message } = ClusterError.from(cause, 'internal');
+        if (!skipsFaults) throw new ClusterError(code, `points[${index}]: ${withoutCode(message)}`, { ran: false });
+        errors.push({ index, message: withoutCode(message) });
+      }
+      await context.pause();
+    }
+    const parts = [...byStore.values()];
+    const devices = parts.flatMap((part) => part.points.map(({ device }) => device));
+    await requireDevices(context, scope, devices);
+    for (const part of dryRun ? [] : parts) await part.store.open().write(part.points, cancel);
+    return { points: devices.length, faults: errors };
+  }
+
+  /**
+   * Deletes the data of a device from all histories of its tenant, including those that recorded its product earlier.
+   */
+  async remove(given: unknown, cancel: CancelToken): Promise<void> {
+    const request = read(removeFields, given ?? {}, { of: 'remove' });
+    const device = toName(request.device);
+    await requireDevices(this.#createContext(cancel), request.scope, [device]);
+    const tenant = findTenant(device);
+    const stores = this.#deps.stores.list(tenant).filter((store) => store.tenant === tenant);
+    if (stores.length === 0) requireStore(this.#deps.stores, productOf(device));
+    for (const store of stores) await store.open().remove(device, cancel);
+  }
+
+  removeRange(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return removeRange(given, this.#createContext(cancel), majorityMs(this.#deps.clock));
+  }
+
+  move(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return move(given, this.#createContext(cancel));
+  }
+
+  /** Compacts the histories one at a time, so that the disks need little free space. Resolves with their names. */
+  async compact(cancel: CancelToken): Promise<readonly string[]> {
+    const names: string[] = [];
+    for (const named of this.#deps.stores.list(undefined)) {
+      const store = named.open();
+      if (store.compact === undefined) continue;
+      await store.compact(cancel);
+      names.push(named.name);
+    }
+    return names.toSorted();
+  }
+
+  #createContext(cancel: CancelToken): QueryContext {
+    const pause = async (): Promise<void> => {
+      await this.#yield();
+      if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the answer');
+    };
+    return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()), promised: new Map() };
+  }
+
+  async #prepare(request: RangeRequest, cancel: CancelToken, options: PrepareOptions): Promise<PreparedQuery> {
+    const { needsLabels, isAll = false, kept = 'readings' } = options;
+    const context = this.#createContext(cancel);
+    const nowMs = majorityMs(this.#deps.clock);
+    const { fromMs, toMs } = options.range ?? readRange(request, nowMs);
+    const range = { fromMs, toMs };
+    const stores = chooseStores(context.stores, request);
+    const completeUntilMs = await catchUp(context, stores, { ...range, devices: request.devices?.map(toName) }, nowMs);
+    const chosen = isAll ? { parts: [], labels: new Map() } : await chooseDevices(context, request, needsLabels);
+    // A range from 0 means all data, and needs no note. The margin of a second keeps a range such as 30d from getting a
+    // note only because the query takes time.
+    for (const store of fromMs > 0 ? stores : []) noteAge(context.notes, store, kept, nowMs - fromMs - 1000);
+    // A product that has not reported since it moved has no devices in its new history.
+    const isSilent = chosen.parts.length === 0 && request.product !== undefined;
+    const sources = isSilent ? stores.map((store) => ({ store, devices: undefined })) : joinParts(chosen.parts);
+    if (request.history === undefined) await this.#noteMoved(context, request, sources, range);
+    return { asking: context, range, completeUntilMs, ...chosen };
+  }
+
+  /** Adds a note if a product with its own history still has earlier readings in the catch-all history. */
+  async #noteMoved(
+    context: QueryContext,
+    request: RangeRequest,
+    sources: readonly EntrySource[],
+    range: TimeRange,
+  ): Promise<void> {
+    const { stores, notes, cancel } = context;
+    for (const { store, devices: known } of sources) {
+      const catchAll = stores.list(store.tenant).find(({ products, tenant }) => !products && tenant === store.tenant);
+      if (catchAll === undefined || catchAll.name === store.name) continue;
+      const checkMoved = async (): Promise<void> => {
+        const devices =
+          known ?? (await chooseDevices(context, { ...request, history: catchAll.name })).parts[0]?.devices;
+        if (devices === undefined) return;
+        for await (const [point] of catchAll.open().readPoints({ ...range, devices, properties: undefined }, cancel)) {
+          if (point !== undefined) return void notes.add(toMovedNote(catchAll, productOf(point.device)));
+        }
+      };
+      await within(this.#deps.clock, movedCheckTimeoutMs, checkMoved()).catch((error: unknown) =>
+        notes.add(
+          `history ${catchAll.name} may have earlier data, but has not answered: ${withoutCode(errorText(error))}`,
+        ),
+      );
+    }
+  }
+}
+
+interface PrepareOptions {
+  readonly range?: TimeRange | PagePosition | undefined;
+  readonly needsLabels?: boolean;
+  /** True if the query covers all devices, so that they need not be listed. */
+  readonly isAll?: boolean;
+  readonly kept?: 'readings' | 'summaries';
+}
+
+function toInfo({ name, products, keepMs, keepSummariesMs, database }: NamedStore): HistoryInfo {
+  return { name, ...(products && { products }), keepMs, keepSummariesMs, ...(database && { database }) };
+}
+
+/** Merges the parts of each store into one, so that the store sees the whole cost of the query. */
+function joinParts(parts: readonly StorePart[]): readonly StorePart[] {
+  const stores = new Map(parts.map(({ store }) => [store.name, store]));
+  return Array.from(stores.values(), (store) => ({
+    store,
+    devices: parts.flatMap((part) => (part.store.name === store.name ? part.devices : [])),
+  }));
+}
+
+function toGroup(by: string, label: string | undefined, device: string, labels: Labels = {}): string {
+  if (label !== undefined) return findLabel(labels, label) ?? '';
+  return by === 'all' ? 'all' : device;
+}

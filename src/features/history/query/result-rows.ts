@@ -1,0 +1,33 @@
+import type { Sliced } from '../../../base/time/slices.js';
+import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.js';
+import { aggregateNames } from './query-fields.js';
+
+/** One period of one series, with a field for each aggregate. */
+export interface HistoryRow extends Readonly<Partial<Record<HistoryAggregate, HistoryValue | null>>> {
+  readonly timeMs: number;
+  readonly group: string;
+  readonly property: string;
+}
+
+/** Converts a query result to rows in time order. Tools that plot several series from one table need this order. */
+export function* resultToRows({ timesMs, series }: HistoryAnswer): Generator<HistoryRow> {
+  for (const [at, timeMs] of timesMs.entries()) {
+    for (const { group, property, values } of series) {
+      const row: { -readonly [Field in keyof HistoryRow]: HistoryRow[Field] } = { timeMs, group, property };
+      for (const name of aggregateNames) {
+        const value = values[name]?.[at];
+        if (value !== undefined) row[name] = value;
+      }
+      yield row;
+    }
+  }
+}
+
+const rowsPerSlice = 4096;
+
+/** Collects the rows of `resultToRows` in a list, and yields regularly. */
+export function* listRowsInSlices(result: HistoryAnswer): Sliced<HistoryRow[]> {
+  const rows: HistoryRow[] = [];
+  for (const row of resultToRows(result)) if (rows.push(row) % rowsPerSlice === 0) yield;
+  return rows;
+}

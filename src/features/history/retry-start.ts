@@ -1,0 +1,52 @@
+import { CancelSource } from '../../base/cancel.js';
+import { errorText, readField, withoutCode } from '../../base/errors.js';
+import { isTransient } from '../../base/failures.js';
+import type { Backoff } from '../../base/time/backoff.js';
+import { retryWhile } from '../../base/time/retry.js';
+import { healthOf } from '../../host/node-health.js';
+import type { HostNode } from '../../host/host-node.js';
+
+/** Handle of a start that is retried until it succeeds. */
+export interface RetriedStart {
+  /** Resolves when the first attempt has succeeded or failed. */
+  readonly firstTry: Promise<unknown>;
+  /** Stops retrying. Resolves when no attempt is running. */
+  stop(): Promise<void>;
+}
+
+const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
+/** Number of attempts whose transient errors raise no warning, because they usually just wait for other nodes. */
+const quietAttempts = 7;
+
+/**
+ * Starts the history of a node's `history` option, and retries until it runs. No resource exists that would retry it.
+ */
+export function retryStart(node: HostNode, run: () => Promise<unknown>): RetriedStart {
+  const { clock, logger } = node.parts;
+  const end = new CancelSource();
+  let clear: (() => void) | undefined;
+  let reported: string | undefined;
+  const firstTry = run();
+  const onRetry = (error: unknown, attempt: number): void => {
+    const message = `the history does not record: ${withoutCode(errorText(error))}`;
+    const isWaiting = attempt <= quietAttempts && (isTransient(error) || readField(error, 'code') === 'conflict');
+    if (isWaiting || end.cancelled || message === reported) {
+      return logger.debug('the start of the history has failed', { tries: attempt - 1, error });
+    }
+    reported = message;
+    logger.error(message, { error });
+    clear = healthOf(node).raise({ kind: 'at-risk', subject: 'history', message, remedy: 'see the log' });
+  };
+  const ended = retryWhile(
+    clock,
+    { budget: 'history', pause: backoff, isWanted: () => !end.cancelled, wake: (done) => end.listen(done), onRetry },
+    (attempt) => (attempt === 1 ? firstTry : run()),
+  ).then(() => clear?.());
+  return {
+    firstTry: Promise.allSettled([firstTry]),
+    stop: () => {
+      end.cancel();
+      return ended;
+    },
+  };
+}

@@ -1,0 +1,53 @@
+import type { CancelTimer } from '../../base/clock.js';
+import { partitionName } from '../../base/partition.js';
+import { onGrid } from '../../base/time/grid.js';
+import { healthOf } from '../../host/node-health.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { nodeHistoryName } from './options.js';
+
+const inbox = `history.${nodeHistoryName}.inbox`;
+const periodMs = 30_000;
+
+/**
+ * On a node without the `history` option, raises a warning while the node leads an orphaned inbox: one that still
+ * records, but that no node drains. It does not stop the recording, because the option may be missing by mistake.
+ */
+export function watchOrphanedInbox(host: FeatureHost): void {
+  const running = host.find(streams);
+  if (running === undefined) return;
+  let cancelTimer: CancelTimer | undefined;
+  let clear: (() => void) | undefined;
+  const isRecording = (): boolean => {
+    const place = running.directory.find(inbox) ?? running.directory.find(partitionName(inbox, 0));
+    return place?.home === host.name && (place.definition.topics ?? []).length > 0;
+  };
+  const check = (): void => {
+    const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
+    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)) {
+      return clear?.();
+    }
+    clear = healthOf(host).raise({
+      kind: 'stopped',
+      subject: `stream ${inbox}`,
+      message:
+        'It records the reports of devices, but no node has the option history. So it grows to its limit, and then refuses them.',
+      remedy: 'Give the nodes the option history again, or remove the stream.',
+    });
+  };
+  const follow = (): void => {
+    if (isRecording()) {
+      cancelTimer ??= onGrid(host.parts.clock, periodMs, check);
+      return;
+    }
+    cancelTimer?.();
+    cancelTimer = undefined;
+    clear?.();
+  };
+  const unlisten = running.streams.listen(follow);
+  follow();
+  host.stopRequested.listen(() => {
+    unlisten();
+    cancelTimer?.();
+  });
+}

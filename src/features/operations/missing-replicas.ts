@@ -1,0 +1,69 @@
+import { isFileStream } from '../../cluster/access/system-names.js';
+import { type Concern, listNames } from '../../host/node-health.js';
+import { describeRole, findDisagreement, type StorageLayout } from './weak-points.js';
+
+/**
+ * Warns about the data of one node that has fewer replicas than it should. A node can have thousands of streams, so
+ * they share one warning.
+ */
+export function findMissingReplicas(layout: StorageLayout): readonly Concern[] {
+  return [...judgeLeaders(layout), ...judgeNodes(layout), ...judgeAgreement(layout), ...judgeData(layout)];
+}
+
+function judgeLeaders({ leaderless }: StorageLayout): readonly Concern[] {
+  if (leaderless.length === 0) return [];
+  const leaders = listNames([...new Set(leaderless.map(({ home: leader }) => leader))]);
+  const message = `Their leader is down, and no replica has taken over: ${listNames(leaderless.map(({ name }) => name))}.`;
+  return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${leaders}, or repair the network.` }];
+}
+
+/**
+ * Checks that there are enough nodes and machines. Placement considers a slot complete when all running nodes have it,
+ * so only this check reveals a missing third replica.
+ */
+function judgeNodes({ copies, dataNodes, self }: StorageLayout): readonly Concern[] {
+  const names = dataNodes.map(({ name }) => name);
+  if (copies === undefined || !names.includes(self)) return [];
+  const machines = [...new Set(dataNodes.map(({ machine }) => machine))];
+  const toWarning = (shortage: string, remedy: string): readonly Concern[] => [
+    { kind: 'at-risk', subject: 'option copies', message: `It asks for ${copies} replicas, but ${shortage}.`, remedy },
+  ];
+  if (names.length < copies) {
+    const shortage = `the only nodes that run with a data directory are: ${listNames(names)}`;
+    return toWarning(shortage, 'Start the missing node, or add one.');
+  }
+  // A cluster on one machine is set up that way, so it is reported as a single point of failure instead.
+  if (machines.length === 1 || machines.length >= copies) return [];
+  const shortage = `the nodes with a data directory run only on these machines: ${listNames(machines)}`;
+  return toWarning(shortage, 'Start the missing machine, or add one.');
+}
+
+/**
+ * Checks that the nodes agree on the option `copies`. Until they do, the definitions of data request no replicas, so
+ * none seems to be missing.
+ */
+function judgeAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[] {
+  const groups = copies === undefined ? undefined : findDisagreement(dataNodes);
+  if (groups === undefined) return [];
+  const message = `The option is ${groups}, so data can have fewer replicas than you expect.`;
+  const remedy = 'Give all nodes with a data directory the same value, and restart them in turn.';
+  return [{ kind: 'at-risk', subject: 'values of copies', message, remedy }];
+}
+
+function judgeData({ streams, roles, dataNodes, copies: requested }: StorageLayout): readonly Concern[] {
+  // Like keys, a file gets a second replica if there is a node for it. Nobody has requested that, so a single node gets
+  // no warning.
+  const isAlone = requested === undefined && dataNodes.length === 1;
+  const names = [
+    ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>
+      replicas < copies && !(isAlone && isFileStream(name)) ? [`stream ${name} (${replicas} of ${copies})`] : [],
+    ),
+    ...roles.flatMap(({ role, incomplete }) => (incomplete > 0 ? [describeRole(role)] : [])),
+  ];
+  if (names.length === 0) return [];
+  const remedy =
+    'Stop no node. If enough nodes run and their disks have free space, the replicas are made by themselves.';
+  return [
+    { kind: 'at-risk', subject: 'copies', message: `These lack an in-sync replica: ${listNames(names)}.`, remedy },
+  ];
+}

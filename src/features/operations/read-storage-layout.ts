@@ -1,0 +1,86 @@
+import { findAddress } from '../../base/address.js';
+import { after } from '../../base/clock.js';
+import { healthOf } from '../../host/node-health.js';
+import { replicationOptionOf } from '../../host/replication-factor.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { findOnlyZone } from '../../base/zone-spread.js';
+import { placement } from '../../state/placement/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
+import { findMissingReplicas } from './missing-replicas.js';
+import { findDisagreement, findWeakPoints, type StorageLayout } from './weak-points.js';
+
+/** Time within which nodes that start together are expected to have found each other. */
+const settleMs = 30_000;
+/**
+ * Logged if no registry is found. The voters may only be down, and giving a node the option `registry` could then start
+ * a second registry.
+ */
+const noRegistryMessage =
+  'the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one';
+
+/** Lets `status` list the single points of failure of this node, and the replicas that its data is missing. */
+export function watchStorageLayout(node: FeatureHost): void {
+  healthOf(node).watch(() => findWeakPoints(readStorageLayout(node)));
+  healthOf(node).addCheck(() => findMissingReplicas(readStorageLayout(node)), 'replicas');
+}
+
+/**
+ * Logs a misconfigured option `copies`, because `status` cannot report it without a registry. The node MUST be running:
+ * before that, it does not know its registry.
+ */
+export function logWrongReplication(node: FeatureHost): void {
+  if (replicationOptionOf(node) === undefined) return;
+  const { clock, logger } = node.parts;
+  const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
+    const { hasRegistry, dataNodes } = readStorageLayout(node);
+    if (!hasRegistry) {
+      logger.error(noRegistryMessage);
+      node
+        .api(registry)
+        .whenPresent(() => logger.info('this node has found the registry that the option copies needs'));
+    }
+    const groups = findDisagreement(dataNodes);
+    if (groups !== undefined) logger.warn(`the nodes disagree about the option copies: it is ${groups}`);
+  });
+  node.stopRequested.listen(cancelTimer);
+}
+
+function readStorageLayout(node: FeatureHost): StorageLayout {
+  const directory = node.find(streams)?.directory;
+  const { voters, isPresent } = node.api(registry);
+  const { zoneOf, membership } = node.clusterParts;
+  const own = node.storage === undefined ? [] : [{ name: node.name, copies: replicationOptionOf(node) }];
+  const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
+  const places = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
+    const place = directory?.find(name);
+    return place === undefined ? [] : { name, place };
+  });
+  return {
+    self: node.name,
+    copies: replicationOptionOf(node),
+    dataNodes: [...own, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
+      name,
+      copies,
+      machine: findAddress(node.clusterParts.membership.findMember(name)?.address ?? '')?.host ?? name,
+      zone: zoneOf(name),
+    })),
+    hasRegistry: isPresent,
+    voters,
+    voterZones: voters.map((voter) => {
+      const member = [membership.self, ...membership.members()].find(({ address }) => address === voter);
+      return member && zoneOf(member.name);
+    }),
+    streams: places.flatMap(({ name, place: { home: leader, definition, copies = [] } }) =>
+      leader === node.name
+        ? { name, definition, replicas: 1 + copies.length, zone: findOnlyZone([leader, ...copies].map(zoneOf)) }
+        : [],
+    ),
+    leaderless: places.flatMap(({ name, place: { home: leader } }) =>
+      members.has(leader) ? [] : { name, home: leader },
+    ),
+    roles: node.find(placement)?.placement.info() ?? [],
+    unlisted: nodeSinksOf(node).unlisted,
+  };
+}

@@ -1,0 +1,128 @@
+import type { BusEvent } from '../../cluster/bus/api.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { readField } from '../../base/errors.js';
+import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { busRootOf, findTenant, toOwnName } from '../../base/tenant-names.js';
+import { segmentToText, topicSegment } from '../../base/topic.js';
+import type { HostNode } from '../../host/host-node.js';
+import { findName } from '../devices/api/device-names.js';
+import { dialects, findString } from './firmware-dialects.js';
+import type { RecordedProgress, Progress, FirmwareStatus } from './machine/firmware-status.js';
+import type { RolloutSettings } from './machine/rollout-head.js';
+
+/** The latest firmware version and progress that this node has received from one device. */
+export interface CachedFirmwareStatus {
+  readonly version?: string | undefined;
+  readonly progress?: RecordedProgress | undefined;
+  /**
+   * The last progress that another node stored here before acknowledging it. It is separate from `progress`, because it
+   * can arrive after a later event.
+   */
+  readonly kept?: RecordedProgress | undefined;
+  /** The last property report with the target version of a rollout that this node has received. */
+  readonly reported?: { readonly version: string; readonly atMs: number } | undefined;
+}
+
+/** A firmware event of a device, with its parsed status. */
+export interface FirmwareEvent {
+  readonly device: string;
+  readonly name: string;
+  readonly data: unknown;
+  readonly sign: FirmwareStatus;
+}
+
+interface Source {
+  readonly listeners: Listeners<FirmwareEvent>;
+  readonly stop: () => void;
+}
+
+const [devicesMax, tenantDevicesMax] = [20_000, 2000];
+
+/**
+ * Caches the latest firmware status of each device.
+ *
+ * Every node records the firmware events of all devices, so that the next leader learns what they reported while there
+ * was no leader. A node also records when one of its own devices reports the target version, because the directory can
+ * lose latest values when a node fails.
+ */
+export class FirmwareStatusCache {
+  readonly #node: HostNode;
+  readonly #sources = new Map<string, Source>();
+  /** One bounded cache per tenant, so that a tenant cannot evict the devices of another. */
+  readonly #cachesByTenant = new Map<string | undefined, BoundedMap<string, CachedFirmwareStatus>>();
+
+  constructor(node: HostNode) {
+    this.#node = node;
+  }
+
+  find(device: string): CachedFirmwareStatus {
+    return this.#cachesByTenant.get(findTenant(device))?.get(device) ?? {};
+  }
+
+  /** Stores progress for the `ProgressTracker` of another node, which is about to acknowledge it. */
+  storeProgress(device: string, progress: Progress): void {
+    this.#record(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
+  }
+
+  /** Records the firmware events of the rollout's product until its last listener is removed. */
+  listen(settings: RolloutSettings, listener: (event: FirmwareEvent) => void = () => undefined): Unlisten {
+    const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
+    const source = this.#sources.get(key) ?? this.#open(settings);
+    const unlisten = source.listeners.add(listener);
+    this.#sources.set(key, source);
+    return () => {
+      unlisten();
+      if (source.listeners.size > 0 || this.#sources.get(key) !== source) return;
+      source.stop();
+      this.#sources.delete(key);
+      if (this.#sources.size === 0) this.#cachesByTenant.clear();
+    };
+  }
+
+  #open({ product, protocol, property, version }: RolloutSettings): Source {
+    const { bus, parts } = this.#node;
+    const listeners = new Listeners<FirmwareEvent>();
+    const subscriptions = Object.entries(dialects[protocol].events).map(([name, read]) =>
+      bus.subscribe(toPatterns(product, `event/${name}`), (event) => {
+        const device = findDevice(product, event);
+        if (device === undefined) return;
+        const data = readField(event.value, 'data');
+        const sign = read(data);
+        const progress = sign.progress && { ...sign.progress, atMs: parts.clock.wallMs() };
+        // Clone the strings, because in V8 a substring retains the whole original string.
+        this.#record(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
+        listeners.tell({ device, name, data, sign });
+      }),
+    );
+    const onReport = (event: BusEvent): void => {
+      if (findString(readField(readField(event.value, 'properties'), property)) !== version) return;
+      const device = findDevice(product, event);
+      if (device !== undefined) this.#record(device, { reported: { version, atMs: parts.clock.wallMs() } });
+    };
+    subscriptions.push(bus.subscribe(toPatterns(product, 'property/report'), onReport, { broker: false }));
+    return { listeners, stop: () => subscriptions.forEach((subscription) => subscription.stop()) };
+  }
+
+  #record(device: string, update: CachedFirmwareStatus): void {
+    const tenant = findTenant(device);
+    const cache =
+      this.#cachesByTenant.get(tenant) ?? new BoundedMap(tenant === undefined ? devicesMax : tenantDevicesMax);
+    cache.set(device, { ...cache.get(device), ...update });
+    this.#cachesByTenant.set(tenant, cache);
+  }
+}
+
+/**
+ * Topic patterns for one message type of a product. If an edge has a prefix, the topics and ids of its devices begin
+ * with it.
+ */
+function toPatterns(product: string, message: string): readonly string[] {
+  const tenant = findTenant(product);
+  const roots = tenant === undefined ? ['', '/{edge}'] : [busRootOf(tenant)];
+  return roots.map((root) => `${root}/device/${topicSegment(toOwnName(product))}/{id}/message/${message}`);
+}
+
+function findDevice(product: string, { captures: { edge, id = '' } }: BusEvent): string | undefined {
+  return findName({ product, id: edge === undefined ? segmentToText(id) : `${edge}/${segmentToText(id)}` });
+}

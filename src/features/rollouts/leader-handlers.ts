@@ -1,0 +1,168 @@
+import { selects } from '../../cluster/access/scope.js';
+import { ClusterError } from '../../base/errors.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { visitInTurns } from '../../base/time/turns.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { loadDevices } from '../devices/api/directory.js';
+import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.js';
+import type { RolloutDriver } from './rollout-driver.js';
+import { type DeviceRow, shownStateOf } from './machine/device-rows.js';
+import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
+import type { RolloutLeader } from './rollout-leader.js';
+import type { AboutRollout, InScope } from './wires.js';
+
+/**
+ * Handles the queries and control requests of users on the leader. A caller sees a rollout only if its whole filter is
+ * within the caller's device scope.
+ */
+export class LeaderHandlers {
+  readonly #host: FeatureHost;
+  readonly #leader: RolloutLeader;
+  /**
+   * Serializes the scans of all rows. Each scan takes its own time slices, so concurrent scans would add up and block
+   * the event loop.
+   */
+  readonly #serialize = createSerializer();
+
+  constructor(host: FeatureHost, leader: RolloutLeader) {
+    this.#host = host;
+    this.#leader = leader;
+  }
+
+  list({ scope }: InScope): readonly RolloutStatus[] {
+    const visible = this.#leader.rollouts.filter(({ settings }) => covers(scope, settings));
+    return visible
+      .map((rollout) => this.#toStatus(rollout))
+      .toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  status(input: AboutRollout): RolloutStatus {
+    return this.#toStatus(this.#find(input));
+  }
+
+  async devices({
+    state,
+    after = '',
+    limit = 100,
+    ...input
+  }: AboutRollout<RolloutDeviceQuery>): Promise<RolloutDevicePage> {
+    const rollout = this.#find(input);
+    let found: DeviceRow[] = [];
+    let last: string | undefined;
+    const truncate = (): void => {
+      found = found.toSorted((left, right) => (left.device < right.device ? -1 : 1));
+      if (found.length > limit) last = (found = found.slice(0, limit)).at(-1)?.device;
+    };
+    await this.#visit(rollout, (row) => {
+      if (row.device <= after || (last !== undefined && row.device > last)) return;
+      if (state !== undefined && stateOf(rollout, row) !== state) return;
+      if (found.push(row) > 2 * limit) truncate();
+    });
+    truncate();
+    const devices = (await this.#filterByScope(found, input)).map((row) => toDevice(rollout, row));
+    return withoutUndefined({ devices, next: last });
+  }
+
+  control(action: 'pause' | 'resume' | 'cancel', input: AboutRollout): Promise<RolloutStatus> {
+    const rollout = this.#find(input);
+    rollout.machine.control(action);
+    return this.#store(rollout);
+  }
+
+  async retry({ device, ...input }: AboutRollout<{ readonly device?: string }>): Promise<RolloutStatus> {
+    const rollout = this.#find(input);
+    const { machine } = rollout;
+    if (device === undefined) await this.#visit(rollout, (row) => machine.retry(row));
+    else {
+      const row = machine.rows.find(device);
+      if (row?.state !== 'failed') {
+        throw new ClusterError('not-found', `${device} has not failed in this rollout`, { ran: false });
+      }
+      machine.retry(row);
+    }
+    return this.#store(rollout);
+  }
+
+  async #store(rollout: RolloutDriver): Promise<RolloutStatus> {
+    await this.#leader.stored();
+    return this.#toStatus(rollout);
+  }
+
+  #visit({ machine }: RolloutDriver, visit: (row: DeviceRow) => void): Promise<void> {
+    return this.#serialize(() => visitInTurns(this.#host.parts.clock, machine.rows.all, visit));
+  }
+
+  /**
+   * Removes the rows outside the caller's scope. Such rows exist because a row stays when the labels of its device or
+   * the filter of the rollout change.
+   */
+  async #filterByScope(rows: readonly DeviceRow[], { scope }: InScope): Promise<readonly DeviceRow[]> {
+    const isNamed = ({ device }: DeviceRow): boolean =>
+      scope?.some((selector) => selects(selector, device, {})) ?? true;
+    if (rows.every(isNamed)) return rows;
+    const directory = await loadDevices(this.#host);
+    const page = await directory.list({ devices: rows.map(({ device }) => device), scope, limit: rows.length });
+    const allowed = new Set(page.devices.map(({ device }) => device));
+    return rows.filter((row) => isNamed(row) || allowed.has(row.device));
+  }
+
+  #find({ name, scope }: AboutRollout): RolloutDriver {
+    const found = this.#leader.rollouts.find(({ settings }) => settings.name === name);
+    if (found !== undefined && covers(scope, found.settings)) return found;
+    const among = scope === undefined ? '' : ' that has only devices of this account';
+    throw new ClusterError('not-found', `there is no rollout ${name}${among}; see scalebus rollout ls`, { ran: false });
+  }
+
+  #toStatus(rollout: RolloutDriver): RolloutStatus {
+    const { head, rows } = rollout.machine;
+    const { name, product, file, version, waves } = head.settings;
+    const state = head.state === 'retired' ? 'cancelled' : head.state;
+    const left = state === 'cancelled' ? { waiting: 0, absent: 0, skipped: rows.counts.skipped + rows.waiting } : {};
+    return withoutUndefined({
+      name,
+      product,
+      file,
+      version,
+      state,
+      reason: state === 'running' ? findWaitReason(rollout) : head.haltReason,
+      wave: head.wave + 1,
+      waves: waves.length,
+      byWave: countWaves(head, {
+        total: rows.all.length - rows.counts.skipped,
+        ordered: rows.ordered,
+        waiting: rows.waiting,
+      }),
+      total: rows.all.length,
+      devices: { ...rows.counts, ...left },
+      startedMs: head.startedMs,
+      node: this.#host.name,
+    });
+  }
+}
+
+function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSettings): boolean {
+  // No device has an empty id, so only a selector for many devices can match `product/`.
+  const names = devices ?? [`${product}/`];
+  return (
+    scope === undefined ||
+    names.every((name) => scope.some((one) => one !== `${product}/` && selects(one, name, labels)))
+  );
+}
+
+function findWaitReason({ machine: { blockedReason, rows }, isFull }: RolloutDriver): string | undefined {
+  if (blockedReason !== undefined) return blockedReason;
+  if (isFull) return 'not all its devices can be tracked: delete rollouts that have ended';
+  if (rows.all.length === 0) return 'no device matches';
+  const { waiting, absent } = rows.counts;
+  return rows.open.size + waiting === 0 && absent > 0 ? 'it waits for absent devices' : undefined;
+}
+
+function stateOf({ machine }: RolloutDriver, row: DeviceRow): RolloutDeviceState {
+  return machine.head.state === 'cancelled' && row.state === 'waiting' ? 'skipped' : shownStateOf(row);
+}
+
+function toDevice(rollout: RolloutDriver, row: DeviceRow): RolloutDevice {
+  const { device, percent, reason, orderedMs } = row;
+  return withoutUndefined({ device, state: stateOf(rollout, row), percent, reason, orderedMs: orderedMs || undefined });
+}

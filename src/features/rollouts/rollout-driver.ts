@@ -1,0 +1,325 @@
+import { readField } from '../../base/errors.js';
+import type { Unlisten } from '../../base/listeners.js';
+import type { Random } from '../../base/random.js';
+import { findTenant, toOwnName } from '../../base/tenant-names.js';
+import { createYield, visitInTurns } from '../../base/time/turns.js';
+import { waitUntil } from '../../base/time/waiting.js';
+import { zoneToOffsets } from '../../base/time/zone-offsets.js';
+import { topicSegment } from '../../base/topic.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { eachPage } from '../../host/operations/paging.js';
+import type { DeviceInfo } from '../devices/api.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import { devicesOf } from '../devices/api/directory.js';
+import type { Files } from '../files/api.js';
+import { DeviceContact, isSelected } from './device-contact.js';
+import { dialects } from './firmware-dialects.js';
+import type { FirmwareStatusCache, FirmwareEvent } from './firmware-status-cache.js';
+import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js';
+import type { FirmwareStatus } from './machine/firmware-status.js';
+import type { RolloutHead, RolloutSettings } from './machine/rollout-head.js';
+import { RolloutMachine } from './machine/rollout-machine.js';
+import { weightOf } from './rollout-capacity.js';
+import type { RolloutChanges } from './rollout-store.js';
+import { SignedFirmware } from './signed-firmware.js';
+import type { TenantPhase } from '../../cluster/access/tenant.js';
+
+/** The services of the `RolloutLeader` that the driver of one rollout uses. */
+export interface RolloutDriverDeps {
+  readonly host: FeatureHost;
+  readonly files: Pick<Files, 'sign'>;
+  readonly heard: FirmwareStatusCache;
+  readonly count: (event: string) => void;
+  readonly isLeading: () => boolean;
+  /** Makes the leader run its next step soon. */
+  readonly wake: () => void;
+  /** Calls the listener after each step. */
+  readonly onStep: (listener: () => void) => Unlisten;
+  /** Resolves when all decisions made so far are stored in the registry. */
+  readonly stored: () => Promise<void>;
+  readonly findNewer: (rollout: RolloutDriver, device: string) => string | undefined;
+  /**
+   * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough, because a finished
+   * rollout has no row for a new device.
+   */
+  readonly findSelecting: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
+  readonly isBusy: (rollout: RolloutDriver, device: string) => boolean;
+  readonly countEarlier: (rollout: RolloutDriver) => number;
+}
+
+/** Maximum time that a device's request for its order waits for a check or an order that is in flight. */
+const pullWaitMs = 2000;
+
+/**
+ * Drives the `RolloutMachine` of one rollout on the leader node, and does all of its I/O.
+ *
+ * `RolloutLeader` creates one instance per rollout, restores the stored rows, and calls `start`. In each of its steps
+ * it calls `step`, stores the result of `takeChanges`, and only then calls `send` for each order. Between steps it
+ * calls `list` when `isListDue`, to reconcile the rows with the device directory. Connection changes and firmware
+ * events arrive from the bus and go directly to the machine.
+ *
+ * The state of the rollout is in the machine. Every check that the machine requests ends with `onChecked`, and every order
+ * with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's tenant
+ * is suspended or being removed, `step` starts no checks and extends the deadlines.
+ */
+export class RolloutDriver {
+  readonly machine: RolloutMachine;
+  /** Sum of `weightOf` over the rows. It counts against `rolloutLimits`. */
+  weight = 0;
+  /** True if the last listing omitted devices because the capacity limit was reached. */
+  isFull = false;
+  readonly #deps: RolloutDriverDeps;
+  readonly #contact: DeviceContact;
+  readonly #firmware: SignedFirmware;
+  readonly #stops: Unlisten[] = [];
+  /** The head that was last loaded or passed on for storing. Heads are immutable, so another object means a change. */
+  #storedHead: RolloutHead | undefined;
+  /** Returns the UTC offset of the rollout's time zone at a given time. */
+  #offsets: (timeMs: number) => number;
+  /** Monotonic time at which the last listing ended, or `-Infinity` if the current settings have not been listed. */
+  #listedAt = -Infinity;
+  /** True if the selected devices may have changed since the last listing began. */
+  #isListStale = false;
+  #isStopped = false;
+
+  constructor(deps: RolloutDriverDeps, head: RolloutHead, isStored: boolean) {
+    const { host, files } = deps;
+    this.#deps = deps;
+    this.#storedHead = isStored ? head : undefined;
+    this.#offsets = zoneToOffsets(head.settings.timeZone);
+    this.machine = new RolloutMachine(head, {
+      nowMs: () => host.parts.clock.wallMs(),
+      offsetMs: (timeMs) => this.#offsets(timeMs),
+      findNewer: (device) => deps.findNewer(this, device),
+      isBusy: (device) => deps.isBusy(this, device),
+      countEarlier: () => deps.countEarlier(this),
+      ...dialects[head.settings.protocol].habits,
+    });
+    this.#firmware = new SignedFirmware(files, host.parts.clock, this.machine);
+    this.#contact = new DeviceContact({
+      ...deps,
+      settings: () => this.settings,
+      findSelecting: (info) => deps.findSelecting(this, info),
+      onSign: (row, sign) => this.#onStatus(row, sign),
+    });
+  }
+
+  get settings(): RolloutSettings {
+    return this.machine.head.settings;
+  }
+
+  /** True while the rollout may still issue orders, now or after a resume. */
+  get isActive(): boolean {
+    return ['running', 'paused', 'halted'].includes(this.machine.head.state);
+  }
+
+  get tenantPhase(): TenantPhase | undefined {
+    const tenant = findTenant(this.settings.name);
+    return tenant === undefined ? undefined : this.#deps.host.parts.access.findTenant(tenant)?.phase;
+  }
+
+  /**
+   * True if the devices should be listed again. Listing is expensive, so the interval grows with the number of devices.
+   */
+  get isListDue(): boolean {
+    const { rows, hasNoWorkLeft } = this.machine;
+    const isSoon = this.#isListStale || hasNoWorkLeft;
+    const pauseMs = isSoon ? Math.max(1000, rows.all.length / 2) : Math.max(30_000, rows.all.length * 10);
+    return this.isActive && this.#deps.host.parts.clock.now() >= this.#listedAt + pauseMs;
+  }
+
+  restore(page: readonly StoredRow[]): void {
+    for (const stored of page) this.weight += weightOf(this.machine.restore(stored).device);
+  }
+
+  start(): void {
+    const { host, heard } = this.#deps;
+    const onLoss = (): void => this.listSoon();
+    const topic = `/device-state/${topicSegment(this.settings.product)}/*`;
+    const states = host.bus.subscribe(topic, ({ value }) => this.#onState(value), { onGap: onLoss, onDropped: onLoss });
+    this.#stops.push(
+      () => states.stop(),
+      heard.listen(this.settings, (event) => this.#onEvent(event)),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#contact.sweep(true);
+  }
+
+  configure(settings: RolloutSettings): void {
+    this.#offsets = zoneToOffsets(settings.timeZone);
+    this.machine.configure(settings);
+    this.#listedAt = -Infinity;
+  }
+
+  listSoon(): void {
+    this.#isListStale = true;
+  }
+
+  step(): void {
+    const { machine } = this;
+    if (this.tenantPhase !== undefined) return machine.onSuspended();
+    if (machine.head.state === 'running' && machine.fileError !== undefined) void this.#checkFile();
+    for (const row of machine.step()) void this.#checkDevice(row);
+    this.#contact.sweep();
+  }
+
+  /** Returns the changes to store, and the orders that may be sent once they are stored. */
+  takeChanges(): RolloutChanges & { readonly orders: readonly DeviceRow[] } {
+    const { head, rows } = this.machine;
+    const changed = head === this.#storedHead ? undefined : head;
+    this.#storedHead = head;
+    return { id: head.id, head: changed, rows, pages: rows.takeChangedPages(), orders: this.machine.takeOrders() };
+  }
+
+  async send(row: DeviceRow): Promise<void> {
+    const { count, isLeading, wake } = this.#deps;
+    const order = await this.#firmware.findOrder(row);
+    const maySend = (): boolean => isLeading() && this.machine.maySend(row);
+    const outcome = order ? await this.#contact.send(row.device, order, maySend) : ({ kind: 'unsent' } as const);
+    count(`order-${outcome.kind}`);
+    this.machine.onSent(row, outcome);
+    wake();
+  }
+
+  /**
+   * Handles a device's request for its order. If there is capacity, a waiting device gets its order now, because
+   * commands may never reach it.
+   */
+  async pullOrder(device: string): Promise<FirmwareOrder | undefined> {
+    const { host, onStep, stored } = this.#deps;
+    const row = this.machine.rows.find(device);
+    if (row === undefined) return undefined;
+    if (this.machine.onPull(row)) void this.#checkDevice(row);
+    // Wait for an order in flight. It must not arrive after the progress that this reply causes.
+    const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
+    await waitUntil(host.parts.clock, pullWaitMs, isSettled, onStep);
+    if (row.state === 'ordered' && row.has !== 'yes') await stored();
+    const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
+    return this.machine.mayReplyToPull(row) ? order : undefined;
+  }
+
+  /**
+   * Reconciles the rows with the device directory. New devices are added up to a total weight of `capacity`. Returns
+   * true if any were added.
+   */
+  async list(capacity: number): Promise<boolean> {
+    const { clock } = this.#deps.host.parts;
+    const { machine, settings } = this;
+    this.#isListStale = false;
+    const { known, added, newer, isWhole } = await this.#readList(settings, capacity).finally(() => {
+      if (settings === this.settings) this.#listedAt = clock.now();
+    });
+    if (settings !== this.settings || !this.isActive) return false;
+    await visitInTurns(clock, machine.rows.all, (row) =>
+      machine.onListed(row, known.get(row) ?? 'missing', newer.get(row.device)),
+    );
+    await visitInTurns(clock, added, ([device, state]) => {
+      if (machine.head.state === 'retired') return;
+      this.weight += weightOf(device);
+      machine.onListed(machine.rows.add(device), state, newer.get(device));
+    });
+    this.isFull = !isWhole;
+    if (settings === this.settings) machine.onListEnd(isWhole);
+    return added.length > 0;
+  }
+
+  async #readList(settings: RolloutSettings, capacity: number): Promise<DeviceList> {
+    const { product, labels, devices } = settings;
+    const directory = devicesOf(this.#deps.host);
+    const list: DeviceList = { known: new Map(), added: [], newer: new Map(), isWhole: true };
+    const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
+    const { clock, random } = this.#deps.host.parts;
+    const pause = createYield(clock);
+    let remaining = capacity;
+    for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
+      for (const info of page.devices.filter((one) => isSelected(settings, one))) {
+        const state = info.state === 'online' ? 'online' : 'absent';
+        const row = this.machine.rows.find(info.device);
+        const newer = this.#deps.findSelecting(this, info);
+        if (newer !== undefined) list.newer.set(info.device, newer);
+        if (row !== undefined) list.known.set(row, state);
+        else if ((remaining -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
+        else list.isWhole = false;
+      }
+      await pause();
+    }
+    return list;
+  }
+
+  async #checkFile(): Promise<void> {
+    if ((await this.#firmware.check()) !== undefined) this.#deps.wake();
+  }
+
+  async #checkDevice(row: DeviceRow): Promise<void> {
+    const { host, count, wake } = this.#deps;
+    const snapshot = await this.#contact.inspect(row).catch((error: unknown) => {
+      count('look-failed');
+      host.parts.logger.debug('a rollout has not read a device, and retries', { device: row.device, error });
+      return undefined;
+    });
+    this.machine.onChecked(row, snapshot);
+    if (this.#isStopped) this.#contact.sweep(true);
+    wake();
+  }
+
+  #onState(status: unknown): void {
+    const device = String(readField(status, 'device'));
+    const row = this.machine.rows.find(device);
+    if (row !== undefined) this.machine.onPresence(row, readField(status, 'state') === 'online');
+    const labels = Object.fromEntries(Object.entries(readField(status, 'labels') ?? {}));
+    const isMember = row !== undefined && row.state !== 'skipped';
+    if (isMember !== isSelected(this.settings, { device, labels })) this.listSoon();
+    if (row !== undefined && row.state !== 'done') this.#deps.wake();
+  }
+
+  #onEvent({ device, name, data, sign }: FirmwareEvent): void {
+    const row = this.machine.rows.find(device);
+    if (row === undefined) return;
+    this.#onStatus(row, sign);
+    if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#replyToPull(device, data);
+  }
+
+  async #replyToPull(device: string, data: unknown): Promise<void> {
+    try {
+      const order = await this.pullOrder(device);
+      if (order !== undefined) await this.#contact.dialect.pull?.reply(this.#contact.sender(device), data, order);
+    } catch (error) {
+      this.#deps.count('answer-failed');
+      const rollout = toOwnName(this.settings.name);
+      this.#deps.host.parts.logger.debug('a device did not get the order that it asked for', {
+        rollout,
+        device,
+        error,
+      });
+    }
+  }
+
+  #onStatus(row: DeviceRow, { version, progress }: FirmwareStatus): void {
+    const { state } = row;
+    if (this.#contact.isTargetVersion(version)) this.machine.onVersion(row);
+    if (progress !== undefined) this.machine.onProgress(row, progress);
+    if (row.state !== state) this.#deps.wake();
+  }
+}
+
+/**
+ * Inserts the item at a random position. The first wave should sample all sites, but sorted names often group devices
+ * by site. Shuffling a whole fleet in one go would block the event loop.
+ */
+function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
+  const place = random.below(items.length + 1);
+  items.push(items[place] ?? item);
+  items[place] = item;
+}
+
+interface DeviceList {
+  readonly known: Map<DeviceRow, 'online' | 'absent'>;
+  readonly added: (readonly [device: string, state: 'online' | 'absent'])[];
+  /** For each device that a newer rollout selects, the name of that rollout. */
+  readonly newer: Map<string, string>;
+  isWhole: boolean;
+}

@@ -1,0 +1,64 @@
+import { findTenant, toClusterName } from '../../../base/tenant-names.js';
+import { segmentToText, type TopicPattern } from '../../../base/topic.js';
+import { findCapturedName } from '../../devices/api/device-attributes.js';
+import { findName } from '../../devices/api/device-names.js';
+import type { RuleMessage } from '../api.js';
+
+/** The device attributes that expressions can read, with their types for the expression compiler. */
+export const attributeTypes: Readonly<Record<string, string>> = {
+  labels: 'map<string, string>',
+  settings: 'dyn',
+  wanted: 'dyn',
+  latest: 'dyn',
+};
+
+/** Matches the beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
+const deviceStart = /^(?:\/\$tenant\/([^/]+))?((?:\/[^/]+)*?)\/device\/([^/]+)\/([^/]+)/;
+
+const stateTopic = /^\/device-state\/([^/]+)\/([^/]+)$/;
+
+/** Fast path for the common case: the names contain no escapes, and the product does not belong to a tenant. */
+const plainStart = /^\/device\/(?!tenant--)([\w.:-]+\/[\w.:-]+)(?:\/|$)/;
+
+/**
+ * Returns the cluster name of the device to which a topic belongs. For a tenant's rule it is always a device of that
+ * tenant, whatever the topic says.
+ */
+export function findTopicDevice(rule: string, topic: string): string | undefined {
+  const plain = plainStart.exec(topic)?.[1];
+  if (plain !== undefined) return toClusterName(findTenant(rule), plain);
+  const [, stateProduct, stateId] = stateTopic.exec(topic) ?? [];
+  if (stateProduct !== undefined && stateId !== undefined) {
+    const product = toClusterName(findTenant(rule), segmentToText(stateProduct));
+    return findName({ product, id: segmentToText(stateId) });
+  }
+  const [, named, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
+  const own = findTenant(rule);
+  if (product === undefined || id === undefined || (own !== undefined && named !== undefined)) return undefined;
+  // The device `boiler/b1` of the edge with the prefix `/hall1` is `boiler/hall1/b1` at the hub.
+  const device = prefix === '' ? id : `${prefix.slice(1)}/${id}`;
+  return findCapturedName({ tenant: own ?? named, product, device });
+}
+
+/**
+ * Returns the pattern for the reports of all devices that a pattern selects, or `undefined` if it does not select
+ * devices.
+ */
+export function findReportPattern({ segments: given }: TopicPattern): string | undefined {
+  const segments = given[0] === 'device-state' ? given.with(0, 'device') : given;
+  const at = segments.indexOf('device');
+  if (at < 0 || segments.slice(0, at).includes('**')) return undefined;
+  const [product, id] = segments.slice(at + 1);
+  if (product === undefined || (id === undefined && product !== '**')) return undefined;
+  const device = product === '**' ? ['*', '*'] : [product, id === '**' ? '*' : id];
+  return `/${[...segments.slice(0, at + 1), ...device].join('/')}${reportEnd}`;
+}
+
+/** The suffix of a report's topic. */
+export const reportEnd = '/message/property/report';
+
+/** True if a message has all of these device attributes. */
+export function hasAttributes({ facts }: RuleMessage, names: readonly string[]): boolean {
+  for (const name of names) if (facts?.[name] === undefined) return false;
+  return true;
+}

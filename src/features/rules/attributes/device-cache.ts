@@ -1,0 +1,378 @@
+import type { Clock } from '../../../base/clock.js';
+import { BoundedQueue } from '../../../base/collections/bounded-queue.js';
+import { readField } from '../../../base/errors.js';
+import { Listeners } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
+import { copyText } from '../../../base/text.js';
+import { nextTurn, sleep } from '../../../base/time/waiting.js';
+import { hasFields } from '../../../base/value-paths.js';
+import type { LastValue } from '../../devices/api/device-attributes.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
+import {
+  findReportMs,
+  type KnownDevice,
+  mergeValues,
+  type ReadDevice,
+  reportToValues,
+  toKnown,
+  weighKnown,
+} from './known-device.js';
+
+/** Reads from the device directory. Each promise MUST settle in a bounded time. */
+export interface AttributesSource {
+  readDevice(name: string): Promise<ReadDevice>;
+  readValues(name: string): Promise<readonly LastValue[]>;
+}
+
+export interface DeviceCacheDeps extends AttributesSource {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  findBytesMax(): number;
+  /** The tenant's memory account, against which the cache counts. */
+  readonly account?: MemoryAccount | undefined;
+}
+
+/** One rule's reference to a shared cache. */
+export interface AttributesLease {
+  readonly cache: DeviceCache;
+  /** Resolves when the cache is subscribed to all later changes. Never rejects. */
+  ready(): Promise<void>;
+  close(): void;
+}
+
+interface Entry {
+  known: KnownDevice;
+  bytes: number;
+  /** The connection state and node of the device, as of the last announced change. */
+  place: string;
+  version: number;
+  /**
+   * Version of the desired values. It is compared separately, because they can change in the same write as the
+   * connection.
+   */
+  readonly wantedVersion: unknown;
+  /** True if the directory entry has changed since it was read. */
+  isOutdated: boolean;
+  /** Time at which the read began. */
+  readonly readAt: number;
+  /** The cache's `#staleGeneration` when the read began. */
+  readonly doubtCount: number;
+  /** True while the device is in the queue for a background refresh. */
+  awaitsRepair: boolean;
+}
+
+/** The changes and reports that arrive for a device while it is being read. */
+interface PendingRead {
+  changeCount: number;
+  values: readonly LastValue[];
+}
+
+/**
+ * Maximum number of concurrent reads. A connecting fleet brings hundreds of new devices per second, and a busy
+ * directory takes half a second to respond.
+ */
+const concurrentReadsMax = 256;
+/** A failed read holds its concurrency slot for this long, which limits the call rate during an outage. */
+const failureMs = 100;
+/** Maximum number of reads in a row, so that the events of a device that changes constantly are still evaluated. */
+const readAttemptsMax = 3;
+/** An entry becomes stale at this age, because a change notification can be lost undetected. */
+const staleAfterMs = 3_600_000;
+/** How long a stale entry is still served without waiting. It is also served for this long after any failed read. */
+const graceMs = 60_000;
+const refreshQueueMax = 2 ** 20;
+const entryBytes = 300;
+const appliedReportsMax = 2048;
+
+/**
+ * Caches the attributes of devices for the rules of one owner (the operator or a tenant) on this node, so that an event
+ * normally needs no call to the directory. Rules try `find`, and call `load` on a miss. Changes arrive through
+ * `onState` and `onReport`.
+ *
+ * An entry is in one of these states:
+ * - Fresh: `find` returns it.
+ * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `staleAfterMs`. `find`
+ *   returns it and refreshes it in the background.
+ * - Overdue: stale for longer than `graceMs`. It must be read again first, unless the directory is failing.
+ * - Outdated: known to have changed. It is never served from the cache.
+ *
+ * A device has at most one read in flight, and at most `concurrentReadsMax` run concurrently. Reports that arrive during a
+ * read are merged into its result, and a state change repeats the read. Above the size limit, the entries that were
+ * read longest ago are evicted.
+ */
+export class DeviceCache {
+  /**
+   * Receives the name of each device whose directory entry or state has changed, after the cache has processed the
+   * change.
+   */
+  readonly changes: Listeners<string> = new Listeners();
+  readonly #deps: DeviceCacheDeps;
+  /** The entries by device name, in the order in which they were read. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #pendingReads = new Map<string, PendingRead & { readonly end: Promise<KnownDevice> }>();
+  /** Reads that wait for a concurrency slot. Their number is bounded by that of the waiting events. */
+  readonly #slotWaiters = new BoundedQueue<() => void>(2 ** 30);
+  /** Stale devices that have had an event, and are waiting for a background refresh. */
+  readonly #refreshQueue = new BoundedQueue<string>(refreshQueueMax);
+  /**
+   * The time and device of each report that was applied, for deduplication. Every rule passes in the same report, and a
+   * tenant controls the number of its rules.
+   */
+  #appliedReports = new WeakMap<object, string>();
+  #appliedCount = 0;
+  /** Number of reads that hold a concurrency slot. */
+  #runningCount = 0;
+  #bytes = 0;
+  /** Number of calls of `markStale`. An entry that was read at a lower count is stale. */
+  #staleGeneration = 0;
+  /** The value of `#staleGeneration` when the last grace period ended. Entries with a lower count are overdue. */
+  #overdueGeneration = 0;
+  /** Start of the current grace period, or `Infinity` if there is none. */
+  #graceStartedAt = Infinity;
+  /** Time of the last failed read. */
+  #failedAt = -Infinity;
+  /** Number of calls of `forgetValues`. The result of a read that overlaps such a call is not cached. */
+  #valuesGeneration = 0;
+  #isClosed = false;
+
+  constructor(deps: DeviceCacheDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Returns the cached device, or `undefined` if it must be read first. A stale entry is returned for `graceMs`, and is
+   * refreshed for later events.
+   */
+  find(name: string, needsValues: boolean): KnownDevice | undefined {
+    const entry = this.#findUsable(name, needsValues);
+    if (entry === undefined || !this.#isStale(entry)) return entry?.known;
+    if (this.#isOverdue(entry) && !this.#isFailing) return undefined;
+    this.#queueRefresh(name, entry);
+    return entry.known;
+  }
+
+  /**
+   * Reads a device, or joins a read in flight. The directory is called only after `ready`. Rejects if the directory is
+   * unreachable, unless there is a stale entry to return.
+   */
+  async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
+    for (;;) {
+      const read = (own: string, reading: PendingRead): Promise<KnownDevice> =>
+        Promise.resolve(ready).then(() => this.#readUnlessFailing(own, reading, needsValues));
+      const known = await (this.#pendingReads.get(name)?.end ?? this.#begin(name, read)).catch((error: unknown) => {
+        const entry = this.#findUsable(name, needsValues);
+        if (entry === undefined) throw error;
+        return entry.known;
+      });
+      if (!needsValues || known.values !== undefined) return known;
+    }
+  }
+
+  /** Starts a background read, unless one is in flight or many others are queued. */
+  prefetch(name: string, needsValues: boolean): void {
+    if (this.#pendingReads.has(name) || this.#slotWaiters.size > 4 * concurrentReadsMax) return;
+    this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
+      this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
+    });
+  }
+
+  /**
+   * Applies a `/device-state` event. One write of the directory changes either the entry or the connection, so an event
+   * that changes neither state nor node means that the entry has changed. A device that connects for each report
+   * therefore causes no read.
+   */
+  onState(name: string, event: unknown): void {
+    this.#applyState(name, event);
+    this.changes.tell(name);
+  }
+
+  #applyState(name: string, event: unknown): void {
+    const reading = this.#pendingReads.get(name);
+    if (reading !== undefined) reading.changeCount += 1;
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return;
+    const [place, version] = [toConnectionKey(event), Number(readField(event, 'version'))];
+    // A known device that is now `unknown` may have been removed, together with its values.
+    if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
+    const hasDesiredChanged = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
+    entry.isOutdated ||= place === entry.place || hasDesiredChanged || !(version > entry.version);
+    [entry.place, entry.version] = [place, version];
+  }
+
+  /** Merges a report into the latest values. A second call with the same report has no effect. */
+  onReport(name: string, report: unknown, order?: ReportOrder): void {
+    const [entry, reading] = [this.#entries.get(name), this.#pendingReads.get(name)];
+    if ((entry?.known.values ?? reading) === undefined) return;
+    const timeMs = findReportMs(report, this.#deps.clock.wallMs());
+    if (!hasFields(report) || this.#appliedReports.get(report) === `${timeMs} ${name}`) return;
+    // Replace the weak map regularly, because a large one causes long garbage collection pauses.
+    this.#appliedCount += 1;
+    if (this.#appliedCount % appliedReportsMax === 0) this.#appliedReports = new WeakMap();
+    this.#appliedReports.set(report, `${timeMs} ${name}`);
+    const values = reportToValues(report, timeMs, order);
+    if (reading !== undefined) reading.values = mergeValues(reading.values, values);
+    if (entry?.known.values === undefined) return;
+    this.#change(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });
+  }
+
+  /** Marks all entries as stale, because changes may have been missed. */
+  markStale(): void {
+    this.#endGrace();
+    this.#staleGeneration += 1;
+    this.#graceStartedAt = Math.min(this.#graceStartedAt, this.#deps.clock.now());
+  }
+
+  /** Clears the cache, because some reports are no longer subscribed to and their values would become wrong. */
+  forgetValues(): void {
+    this.#valuesGeneration += 1;
+    this.#clear();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#clear();
+  }
+
+  get #isFailing(): boolean {
+    return this.#deps.clock.now() - this.#failedAt < graceMs;
+  }
+
+  #findUsable(name: string, needsValues: boolean): Entry | undefined {
+    const entry = this.#entries.get(name);
+    return entry?.isOutdated === false && !(needsValues && entry.known.values === undefined) ? entry : undefined;
+  }
+
+  #isOverdue({ doubtCount, readAt }: Entry): boolean {
+    this.#endGrace();
+    return doubtCount < this.#overdueGeneration || this.#deps.clock.now() - readAt > staleAfterMs + graceMs;
+  }
+
+  #endGrace(): void {
+    if (this.#deps.clock.now() - this.#graceStartedAt < graceMs) return;
+    [this.#overdueGeneration, this.#graceStartedAt] = [this.#staleGeneration, Infinity];
+  }
+
+  #queueRefresh(name: string, entry: Entry): void {
+    if (entry.awaitsRepair || this.#refreshQueue.size >= refreshQueueMax) return;
+    entry.awaitsRepair = true;
+    this.#refreshQueue.push(copyText(name));
+    this.#startRefreshes();
+  }
+
+  /** Starts queued refreshes. They use only an eighth of the concurrency, and leave the rest to waiting events. */
+  #startRefreshes(): void {
+    while (this.#runningCount < concurrentReadsMax / 8) {
+      const name = this.#refreshQueue.shift();
+      if (name === undefined) return;
+      const entry = this.#entries.get(name);
+      if (entry?.awaitsRepair !== true) continue;
+      entry.awaitsRepair = false;
+      this.prefetch(name, false);
+    }
+  }
+
+  #isStale({ doubtCount, readAt }: Entry): boolean {
+    return doubtCount !== this.#staleGeneration || this.#deps.clock.now() - readAt > staleAfterMs;
+  }
+
+  #begin(given: string, read: (name: string, reading: PendingRead) => Promise<KnownDevice>): Promise<KnownDevice> {
+    const name = copyText(given);
+    const reading: PendingRead = { changeCount: 0, values: [] };
+    const end = this.#withSlot(() => read(name, reading)).finally(() => this.#pendingReads.delete(name));
+    this.#pendingReads.set(name, Object.assign(reading, { end }));
+    return end;
+  }
+
+  async #withSlot(read: () => Promise<KnownDevice>): Promise<KnownDevice> {
+    if (this.#runningCount < concurrentReadsMax) this.#runningCount += 1;
+    else await new Promise<void>((resolve) => void this.#slotWaiters.push(resolve));
+    try {
+      return await read();
+    } catch (error) {
+      this.#failedAt = this.#deps.clock.now();
+      await sleep(this.#deps.clock, failureMs);
+      throw error;
+    } finally {
+      const next = this.#slotWaiters.shift();
+      if (next === undefined) this.#runningCount -= 1;
+      else next();
+      this.#startRefreshes();
+    }
+  }
+
+  /**
+   * Reads a device, but returns a stale entry while the directory is failing. Events would otherwise wait for one
+   * timeout after another during an outage.
+   */
+  async #readUnlessFailing(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+    if (this.#isFailing) await nextTurn(this.#deps.clock);
+    const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
+    if (entry?.known.wanted === undefined || !this.#isStale(entry)) return this.#read(name, reading, needsValues);
+    return entry.known;
+  }
+
+  async #read(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+    const deps = this.#deps;
+    const begin = { readAt: deps.clock.now(), doubtCount: this.#staleGeneration, awaitsRepair: false };
+    const [before, valuesCount] = [this.#entries.get(name), this.#valuesGeneration];
+    const followed = before?.known.values;
+    const mustRead = before === undefined || followed === undefined ? needsValues : this.#isStale(before);
+    const stored = mustRead ? await deps.readValues(name) : undefined;
+    for (let reads = 1; ; reads += 1) {
+      const { changeCount } = reading;
+      const device = await deps.readDevice(name);
+      const isOutdated = reading.changeCount !== changeCount;
+      if (isOutdated && reads < readAttemptsMax) continue;
+      const base = stored === undefined ? followed : mergeValues(followed ?? [], stored);
+      const known = toKnown(device, base && mergeValues(base, reading.values));
+      if (this.#isClosed || valuesCount !== this.#valuesGeneration) return known;
+      const desiredVersion = device.wanted?.version;
+      const entry = {
+        ...begin,
+        known,
+        bytes: 0,
+        place: toConnectionKey(device),
+        version: 0,
+        wantedVersion: desiredVersion,
+        isOutdated,
+      };
+      this.#delete(name);
+      this.#entries.set(name, entry);
+      this.#change(name, entry, known);
+      return known;
+    }
+  }
+
+  #change(name: string, entry: Entry, known: KnownDevice): void {
+    const bytes = entryBytes + 2 * name.length + weighKnown(known);
+    this.#count(bytes - entry.bytes);
+    [entry.known, entry.bytes] = [known, bytes];
+    const bytesMax = this.#deps.findBytesMax();
+    if (this.#bytes <= bytesMax) return;
+    // Evict in batches, because each new iteration of the map has to skip the slots of the entries deleted before.
+    for (const oldest of this.#entries.keys()) {
+      if (this.#bytes <= bytesMax * (31 / 32)) break;
+      this.#delete(oldest);
+    }
+  }
+
+  #delete(name: string): void {
+    this.#count(-(this.#entries.get(name)?.bytes ?? 0));
+    this.#entries.delete(name);
+  }
+
+  #clear(): void {
+    this.#count(-this.#bytes);
+    this.#entries.clear();
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#deps.account !== undefined) this.#deps.account.bytes += bytes;
+  }
+}
+
+function toConnectionKey(status: unknown): string {
+  return `${String(readField(status, 'state'))} ${String(readField(status, 'node'))}`;
+}

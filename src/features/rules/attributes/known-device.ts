@@ -1,0 +1,105 @@
+import { readField } from '../../../base/errors.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import type { DeviceInfo, DeviceWanted } from '../../devices/api.js';
+import {
+  findGoodValues,
+  isSmall,
+  type LastValue,
+  mergeActivity,
+  propertiesMax,
+  toLastValue,
+} from '../../devices/api/device-attributes.js';
+import type { ProductModel } from '../../devices/api/product.js';
+import type { ReportOrder } from '../../devices/api/machine/report-order.js';
+import type { RuleMessage } from '../api.js';
+import { textToValue } from '../cluster/text-to-value.js';
+import { reportEnd } from './attribute-names.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** A device, as it is read from the directory. */
+export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'settings'> & {
+  readonly wanted?: Pick<DeviceWanted, 'values' | 'version'>;
+  /** True if the owner of the device's record has not loaded its desired values yet. */
+  readonly isWantedUnknown?: boolean;
+  readonly model?: Pick<ProductModel, 'settings'> | undefined;
+};
+
+/**
+ * A snapshot of the device attributes that rules can read. It is built field by field, so that nothing else in a
+ * directory entry can reach an expression.
+ */
+export interface KnownDevice {
+  readonly labels: Fields;
+  readonly settings: Fields;
+  /** The desired values, or `undefined` if the directory does not know them yet. */
+  readonly wanted: Fields | undefined;
+  /** The latest values. They are loaded only if a rule reads them. */
+  readonly values: readonly LastValue[] | undefined;
+}
+
+const none: Readonly<Record<string, never>> = Object.freeze({});
+
+/**
+ * Builds the snapshot. The command line and the import store untyped settings as strings, so their types are inferred
+ * as for a table cell, unless the model declares them as text.
+ */
+export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
+  const { labels = none, settings, isWantedUnknown, model } = device;
+  const desired = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
+  const typed = Object.entries(settings ?? {}).map(
+    ([name, value]) =>
+      [
+        name,
+        typeof value === 'string' && model?.settings?.[name]?.type !== 'text' ? textToValue(value) : value,
+      ] as const,
+  );
+  return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted: desired, values };
+}
+
+/** Returns an upper bound for the heap size of a snapshot. */
+export function weighKnown(known: KnownDevice): number {
+  return toLiveBytes(known, Infinity, true);
+}
+
+/**
+ * Returns the time of a report's values, capped at `nowMs`. A report from a clock that is ahead must not hide later
+ * values.
+ */
+export function findReportMs(report: unknown, nowMs: number): number {
+  const givenMs = readField(report, 'timeMs');
+  return typeof givenMs === 'number' && givenMs < nowMs ? givenMs : nowMs;
+}
+
+/** Returns the values of a report that become latest values, all with this time. */
+export function reportToValues(report: unknown, timeMs: number, order?: ReportOrder): readonly LastValue[] {
+  const good: Fields = findGoodValues(report) ?? none;
+  const isPartial = readField(report, 'partial') === true;
+  return Object.keys(good)
+    .slice(0, propertiesMax)
+    .filter((name) => good[name] !== undefined && isSmall(name, good[name]))
+    .map((name) => toLastValue(name, good[name], isPartial, { timeMs, order }));
+}
+
+/** Merges values as the directory does, with the same limits. */
+export function mergeValues(older: readonly LastValue[], newer: readonly LastValue[]): readonly LastValue[] {
+  return mergeActivity({ values: older, log: [] }, { values: newer, log: [] }).values;
+}
+
+/**
+ * Returns the named attributes for a message. In `latest`, the values of the message's own report take precedence over
+ * those of newer reports.
+ */
+export function toAttributes(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
+  const attributes: Record<string, unknown> = {};
+  for (const name of names) {
+    if (name === 'labels' || name === 'settings' || name === 'wanted') attributes[name] = known[name];
+    else if (known.values !== undefined) {
+      const own = topic.endsWith(reportEnd) ? reportToValues(value, Number.MAX_SAFE_INTEGER) : [];
+      // Sort by name instead of time, so that equal values produce an identical record.
+      const all = mergeValues(known.values, own).toSorted(([one], [other]) => (one < other ? -1 : 1));
+      attributes[name] = Object.fromEntries(all.map(([property, , last]) => [property, last]));
+    }
+  }
+  return attributes;
+}

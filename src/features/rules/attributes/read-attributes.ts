@@ -1,0 +1,38 @@
+import type { TopicPattern } from '../../../base/topic.js';
+import type { ReportError, SourcePosition } from '../../../expression/api.js';
+import type { OfferedAttributes } from '../../../expression/expression-compiler.js';
+import { attributeTypes, findReportPattern } from './attribute-names.js';
+
+/** The device attributes that a rule reads. */
+export interface AttributesPlan {
+  /** The names of the attributes. Empty if the rule reads none. */
+  readonly names: readonly string[];
+  /** The topic patterns for the reports of the rule's devices. */
+  readonly reports: readonly string[];
+}
+
+const noAttributes: AttributesPlan = { names: [], reports: [] };
+
+/** Collects the device attributes that the expressions of one rule use. */
+export class AttributesReader implements OfferedAttributes {
+  readonly types = attributeTypes;
+  readonly used: Map<string, SourcePosition> = new Map();
+
+  /**
+   * Call it after all expressions have been compiled. A name in `stepNames` is an error if it is also used as an
+   * attribute, because the step's result would shadow it.
+   */
+  finish(patterns: readonly TopicPattern[], stepNames: readonly string[], report: ReportError): AttributesPlan {
+    if (this.used.size === 0) return noAttributes;
+    const reports = patterns.map((pattern) => findReportPattern(pattern));
+    const hasDevices = reports.length > 0 && !reports.includes(undefined);
+    for (const [name, place] of this.used) {
+      if (!hasDevices) {
+        report(place, `a "from" below /device/{product}/{device} in a rule that reads ${name}`, 'other topics');
+      } else if (stepNames.includes(name)) {
+        report(place, `another name for the step ${name}, because this reads ${name} of the device`, 'both');
+      }
+    }
+    return { names: [...this.used.keys()], reports: [...new Set(reports.filter((one) => one !== undefined))] };
+  }
+}

@@ -1,0 +1,276 @@
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { every } from '../../../base/time/every.js';
+import { retryPauseMs } from '../../../base/time/retry.js';
+import { sleep, waitUntil } from '../../../base/time/waiting.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { findOrder } from '../../devices/api/machine/report-order.js';
+import type { RuleMessage } from '../api.js';
+import type { RunActions } from '../flow/flow-runner.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { CompiledRule } from '../rule-reader.js';
+import type { TakeEvent } from '../rule-sink.js';
+import type { RuleRunnerDeps } from '../runner-options.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
+import type { ForwardedEvent } from '../state/event-forwarder.js';
+import type { KeyedRule } from '../state/keyed-rule.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
+import type { AttributesLease } from './device-cache.js';
+import { findTopicDevice, hasAttributes, reportEnd } from './attribute-names.js';
+import { AttributesQueue } from './attributes-queue.js';
+import { type KnownDevice, toAttributes } from './known-device.js';
+
+export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
+  readonly monitor: RuleMonitor;
+  readonly quota: TenantQuota | undefined;
+  readonly lease: AttributesLease;
+  /** True if the rule has reached its concurrency limit. */
+  isFull(): boolean;
+}
+
+/** Delay before a stored event that its queue has dropped is queued again. */
+const retryMs = 1000;
+// The steps that a tenant is charged for joining the latest values of a device to an event.
+const latestBytesPerStep = 8;
+const latestStepsMax = 50_000;
+
+type Next<Message> = (message: Message) => void | Promise<void>;
+
+/**
+ * Adds the attributes of their device (`facts`) to the events of one rule, on the node that receives them. The
+ * attributes then travel with the event, so neither the owner of its key nor a later owner needs the directory.
+ * Attributes are added later only to events and outputs that an earlier version of the rule has accepted.
+ *
+ * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
+ * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in a `AttributesQueue`, which preserves the
+ * order per device. Attributes that a message already has are never overwritten. If the rule reads `latest`, this class
+ * also subscribes to the reports of its devices to keep the cached values current.
+ */
+export class RuleAttributes {
+  readonly #deps: RuleAttributesDeps;
+  // The queues of stages 1, 3 and 9 in the comment of `RunningRule`. With a single queue, an event in a later stage
+  // would wait behind newer events.
+  readonly #newEvents: AttributesQueue;
+  readonly #takenEvents: AttributesQueue;
+  readonly #outputs: AttributesQueue;
+  #name = '';
+  /** The attributes that the current version reads. */
+  #names: readonly string[] = [];
+  /** True if the current version reads `latest`. */
+  #needsValues = false;
+  #isClosed = false;
+  #reports: BusSubscription | undefined;
+  /** The patterns of `#reports`, joined into one string for comparison. */
+  #followed = '';
+  /**
+   * Resolves when the subscriptions are known throughout the cluster. Reads wait for it, so that they miss no change.
+   */
+  #ready: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: RuleAttributesDeps) {
+    this.#deps = deps;
+    const load = (device: string): Promise<KnownDevice> => this.#load(device);
+    const create = (isFull: () => boolean): AttributesQueue =>
+      new AttributesQueue({ ...deps, account: deps.quota?.events, load, isFull });
+    this.#newEvents = create(() => deps.isFull() || this.#isOutOfSteps());
+    this.#takenEvents = create(() => deps.isFull());
+    this.#outputs = create(() => false);
+  }
+
+  /**
+   * True while accepted events wait for their attributes. The state of a key then cannot predict the effect of a later
+   * event.
+   */
+  get holdsTaken(): boolean {
+    return !this.#takenEvents.isEmpty;
+  }
+
+  /**
+   * Switches to this version of the rule. If its topics differ, the queued events are dropped, because it MUST NOT
+   * receive them.
+   */
+  use(rule: CompiledRule, hasSameTopics: boolean): void {
+    const { names, reports } = rule.attributes;
+    [this.#name, this.#names] = [rule.name, names];
+    this.#needsValues = names.includes('latest');
+    if (!hasSameTopics) this.#dropEvents();
+    this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
+  }
+
+  /** Calls the listener with the name of each device whose directory entry or state has changed. */
+  onChange(listener: (device: string) => void): Unlisten {
+    return this.#deps.lease.cache.changes.add(listener);
+  }
+
+  /** Passes a new event to `take`, immediately or once its device has been read. */
+  admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+    const { topic, value, headers, source, captures } = event;
+    const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
+    return this.#pass(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
+  }
+
+  /** Like `admit`, for an event that has been queued in the rule, possibly since an earlier version. */
+  complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+    const queue = this.#takenEvents;
+    if (queue.isEmpty && hasAttributes(event, this.#names)) return take(event, id, isOwn);
+    const { topic, value, headers, source, captures } = event;
+    const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
+    return this.#pass(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
+  }
+
+  /**
+   * Returns a forwarded event with its attributes, which a node with an earlier version has not added. Returns
+   * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
+   * to `keyed` later.
+   */
+  completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
+    const { event, id } = taken;
+    const queue = this.#takenEvents;
+    const device = queue.isEmpty && hasAttributes(event, this.#names) ? undefined : this.#findDevice(event);
+    if (device === undefined) return event;
+    const known = this.#find(device);
+    if (!queue.has(device) && hasAttributes(event, this.#names)) return event;
+    if (!queue.has(device) && known !== undefined) return this.#attach(event, known);
+    if (id === undefined) void this.#pass(queue, event, false, (one) => keyed.take(taken.key, one));
+    else void this.#ready.then(() => this.#deps.lease.cache.prefetch(device, this.#needsValues));
+    return undefined;
+  }
+
+  /**
+   * Runs the actions for an output. An output that has no event, or comes from an earlier version, gets the current
+   * attributes. If they cannot be read, only the actions that need them fail.
+   */
+  runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
+    const queue = this.#outputs;
+    if (queue.isEmpty && hasAttributes(output, this.#names)) return run(output);
+    const device = this.#findDevice(output) ?? findDevice();
+    const running =
+      device === undefined ? run(output) : this.#passAs(device, queue, { message: output, isAwaited: true }, run);
+    return running?.catch(() => (this.#isClosed ? undefined : run(output)));
+  }
+
+  /**
+   * Runs the actions for an acknowledged event that a stateless rule has stored. It waits for the attributes for as
+   * long as the rule runs.
+   */
+  runStored(event: RuleMessage, run: RunActions): Promise<void> | undefined {
+    const device = this.#findDevice(event);
+    if (device === undefined) return run(event);
+    return this.#passAs(device, this.#outputs, { message: event, isAwaited: true }, run)?.catch(
+      async (error: unknown) => {
+        const { clock } = this.#deps;
+        if (!this.#isClosed) await sleep(clock, retryPauseMs(clock, { budget: 'facts', pause: retryMs }, error));
+        if (!this.#isClosed) await this.runStored(event, run);
+      },
+    );
+  }
+
+  /** Waits up to `waitMs` for the queues to empty, and then drops the remaining events. */
+  async drain(waitMs: number): Promise<void> {
+    const { clock } = this.#deps;
+    const isEmpty = (): boolean => this.#newEvents.isEmpty && this.#takenEvents.isEmpty && this.#outputs.isEmpty;
+    await waitUntil(clock, waitMs, isEmpty, (check) => every(clock, 10, check));
+    this.#dropEvents();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#dropEvents();
+    this.#outputs.drop();
+    void this.#follow([]);
+    this.#deps.lease.close();
+  }
+
+  #dropEvents(): void {
+    this.#newEvents.drop();
+    this.#takenEvents.drop();
+  }
+
+  #find(device: string): KnownDevice | undefined {
+    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    return known === undefined || this.#isDesiredMissing(known) ? undefined : known;
+  }
+
+  async #load(device: string): Promise<KnownDevice> {
+    const known = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
+    if (this.#isDesiredMissing(known)) throw new ClusterError('unavailable', 'its desired values are out of reach');
+    return known;
+  }
+
+  #isDesiredMissing({ wanted }: KnownDevice): boolean {
+    return wanted === undefined && this.#names.includes('wanted');
+  }
+
+  #findDevice({ topic }: RuleMessage): string | undefined {
+    return findTopicDevice(this.#name, topic);
+  }
+
+  #pass<Message extends RuleMessage>(
+    queue: AttributesQueue,
+    message: Message,
+    isAwaited: boolean,
+    next: Next<Message>,
+  ): void | Promise<void> {
+    const device = this.#findDevice(message);
+    if (device === undefined) return next(message);
+    const passed = this.#passAs(device, queue, { message, isAwaited }, next);
+    // Apply the report to the cache here too. The report subscription may receive it later, or may have received it
+    // before the read began.
+    if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
+    return passed;
+  }
+
+  #passAs<Message extends RuleMessage>(
+    device: string,
+    queue: AttributesQueue,
+    { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
+    next: Next<Message>,
+  ): Promise<void> | undefined {
+    const isComplete = hasAttributes(message, this.#names);
+    if (isComplete && !queue.has(device)) return next(message) ?? undefined;
+    const known = this.#find(device);
+    const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isOutOfSteps());
+    if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
+    const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
+    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
+  }
+
+  /** True if the tenant's budget is too low to pay for joining the latest values to an event. */
+  #isOutOfSteps(): boolean {
+    return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
+  }
+
+  #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
+    if (this.#needsValues && !this.#isOutOfSteps()) {
+      this.#deps.quota?.budget.take(Math.min(latestStepsMax, toHeapBytes(known.values) / latestBytesPerStep));
+    }
+    return { ...message, facts: Object.assign(toAttributes(known, this.#names, message), message.facts) };
+  }
+
+  #onReport(device: string | undefined, report: RuleMessage): void {
+    if (device === undefined || !report.topic.endsWith(reportEnd)) return;
+    this.#deps.lease.cache.onReport(device, report.value, findOrder(report, this.#deps.clock.wallMs()));
+  }
+
+  /**
+   * Subscribes to the reports that update `latest`. A device can report through any node, so each node of the rule
+   * receives all reports.
+   */
+  async #follow(patterns: readonly string[]): Promise<void> {
+    const { bus, logger, lease } = this.#deps;
+    if (patterns.join('\n') !== this.#followed) {
+      this.#followed = patterns.join('\n');
+      this.#reports?.stop();
+      if (this.#reports !== undefined) lease.cache.forgetValues();
+      const markStale = (): void => lease.cache.markStale();
+      const options = { id: `rule ${this.#name} reports`, onGap: markStale, onDropped: markStale };
+      const take = (event: BusEvent): void => this.#onReport(this.#findDevice(event), event);
+      this.#reports = patterns.length === 0 ? undefined : bus.subscribe(patterns, take, options);
+    }
+    await this.#reports?.ready({ scope: 'cluster' }).catch((error: unknown) => {
+      logger.debug('not all nodes know yet that a rule follows reports', { rule: this.#name, error });
+    });
+  }
+}

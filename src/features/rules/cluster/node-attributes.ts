@@ -1,0 +1,114 @@
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf, perNode } from '../../../host/host-of.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import { findStateName, readCompleteInfo, toLastValue } from '../../devices/api/device-attributes.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import { loadDevices } from '../../devices/api/directory.js';
+import { productsOf } from '../../devices/api/node-products.js';
+import { DeviceCache, type AttributesLease } from '../attributes/device-cache.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
+
+/** Returns the device attribute caches of a node. They are created for the first rule that reads device attributes. */
+export const nodeAttributesOf = perNode('facts of devices', (node) => new NodeAttributes(node));
+
+/**
+ * Holds one `DeviceCache` for the operator's rules and one per tenant, so that none can evict the devices of another.
+ */
+class NodeAttributes {
+  readonly #node: HostNode;
+  readonly #caches = new Map<string | undefined, { readonly cache: DeviceCache; leaseCount: number }>();
+  #following: { readonly states: BusSubscription; stop(): void } | undefined;
+
+  constructor(node: HostNode) {
+    this.#node = node;
+  }
+
+  open(tenant: string | undefined, quota: TenantQuota | undefined): AttributesLease {
+    const { states } = (this.#following ??= this.#follow());
+    const used = this.#caches.get(tenant) ?? { cache: this.#createCache(quota), leaseCount: 0 };
+    this.#caches.set(tenant, used);
+    used.leaseCount += 1;
+    return {
+      cache: used.cache,
+      ready: () =>
+        states.ready({ scope: 'cluster' }).catch((error: unknown) => {
+          this.#node.parts.logger.debug('not all nodes know yet that rules follow the directory', { error });
+        }),
+      close: () => {
+        used.leaseCount -= 1;
+        if (used.leaseCount === 0) this.#close(tenant);
+      },
+    };
+  }
+
+  #close(tenant: string | undefined): void {
+    this.#caches.get(tenant)?.cache.close();
+    this.#caches.delete(tenant);
+    if (this.#caches.size > 0) return;
+    this.#following?.stop();
+    this.#following = undefined;
+  }
+
+  #createCache(quota: TenantQuota | undefined): DeviceCache {
+    const node = this.#node;
+    const bytesMax = shareOfHeap('deviceFacts', hostOf(node).environment.readHeap?.().limitBytes ?? readHeapLimit());
+    return new DeviceCache({
+      clock: node.parts.clock,
+      logger: node.parts.logger,
+      account: quota?.events,
+      findBytesMax: () => (quota === undefined ? bytesMax : quota.events.bytesMax / 2),
+      readDevice: async (name) => ({
+        ...(await outsideCalls(() => readCompleteInfo(node, name))),
+        model: productsOf(node).find(nameToRef(name).product)?.model,
+      }),
+      readValues: async (name) => {
+        const read = await outsideCalls(async () => (await loadDevices(node)).readOrdered(name));
+        const orders = new Map(read.orders);
+        return Object.entries(read.properties).map(([key, value]) =>
+          toLastValue(key, value, false, { timeMs: read.timesMs[key] ?? 0, order: orders.get(key) }),
+        );
+      },
+    });
+  }
+
+  /**
+   * Subscribes to device changes. A membership change marks all caches as stale, because a node can die between a
+   * change and its announcement.
+   */
+  #follow(): { readonly states: BusSubscription; stop(): void } {
+    const { bus, members$ } = this.#node;
+    const markStale = (): void => {
+      for (const { cache } of this.#caches.values()) cache.markStale();
+    };
+    const options = { id: 'devices of rules', onGap: markStale, onDropped: markStale };
+    const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);
+    // The types of settings come from the product, so a product change makes the caches stale.
+    const unlisten = productsOf(this.#node).added.add(markStale);
+    let members = '';
+    const following = members$.subscribe(() => {
+      const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
+      if (members !== now.join()) markStale();
+      members = now.join();
+    });
+    return {
+      states,
+      stop: () => {
+        states.stop();
+        unlisten();
+        following.unsubscribe();
+      },
+    };
+  }
+
+  #onState(event: BusEvent): void {
+    const name = findStateName(event);
+    if (name === undefined) return;
+    const tenant = findTenant(name);
+    this.#caches.get(undefined)?.cache.onState(name, event.value);
+    if (tenant !== undefined) this.#caches.get(tenant)?.cache.onState(name, event.value);
+  }
+}

@@ -1,0 +1,82 @@
+import type { Subscription } from 'rxjs';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
+import type { Unlisten } from '../../../base/listeners.js';
+import { AdaptiveTimeout } from '../../../base/time/adaptive-timeout.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { Placement } from '../../../state/placement/api.js';
+import type { ChangeQueryResult } from '../state/change-queries.js';
+import type { RuleQueries } from '../state/rule-host.js';
+
+/** Nodes of earlier releases do not have this service. */
+const changesContract = defineService('scalebus.rule-changes', {
+  version: '1.0.0',
+  methods: {
+    /** Returns which of these events would not change the state. */
+    judge: call<{ readonly role: string; readonly events: Uint8Array }, ChangeQueryResult>(),
+  },
+});
+
+/**
+ * Base timeout of a query. An owner responds immediately. If it is only busy, a shorter timeout would add to its load,
+ * because the events are then forwarded to it.
+ */
+const responseTimeoutMs = 1000;
+
+/** Transports the queries of `ChangeQueries` to the owner of a key, which may be this node or another. */
+export class PeerQueries implements RuleQueries {
+  readonly #node: HostNode;
+  readonly #placement: Placement;
+  readonly #timeout: AdaptiveTimeout;
+  readonly #servingNodes = new Set<string>();
+  readonly #subscription: Subscription;
+  readonly #client: ServiceClient<typeof changesContract.methods>;
+  readonly #roles = new Map<string, (events: Uint8Array) => ChangeQueryResult>();
+
+  constructor(node: HostNode, placement: Placement) {
+    const { rpc } = node;
+    this.#node = node;
+    this.#placement = placement;
+    this.#timeout = new AdaptiveTimeout(node.parts.clock, responseTimeoutMs);
+    this.#client = rpc.client(changesContract);
+    rpc.register(changesContract, { judge: ({ role, events }) => this.#respond(role, events) }, { id: 'node' });
+    this.#subscription = rpc.instances$(changesContract).subscribe(({ kind, instance }) => {
+      if (kind === 'added') this.#servingNodes.add(instance.node);
+      else this.#servingNodes.delete(instance.node);
+    });
+  }
+
+  stop(): void {
+    this.#subscription.unsubscribe();
+    this.#servingNodes.clear();
+  }
+
+  serve(role: string, reply: (events: Uint8Array) => ChangeQueryResult): Unlisten {
+    this.#roles.set(role, reply);
+    return () => void (this.#roles.get(role) === reply && this.#roles.delete(role));
+  }
+
+  findOwner(role: string, key: string): string | undefined {
+    const owner = this.#placement.findOwner?.(role, key);
+    return owner !== undefined && this.#servingNodes.has(owner) ? owner : undefined;
+  }
+
+  async query(owner: string, role: string, events: Uint8Array): Promise<ChangeQueryResult> {
+    try {
+      if (owner === this.#node.name) return this.#respond(role, events);
+      const sentMs = this.#node.parts.clock.now();
+      const options = { node: owner, timeoutMs: this.#timeout.at(sentMs) };
+      const reply = await outsideCalls(() => this.#client.judge({ role, events }, options));
+      this.#timeout.recordResponse(sentMs);
+      return reply;
+    } catch (error) {
+      this.#node.parts.logger.debug('the owner of a key did not answer, so its events are forwarded', { owner, error });
+      return [];
+    }
+  }
+
+  #respond(role: string, events: Uint8Array): ChangeQueryResult {
+    return this.#roles.get(role)?.(events) ?? [];
+  }
+}

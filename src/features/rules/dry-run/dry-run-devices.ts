@@ -1,0 +1,99 @@
+import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
+import type { Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import { hasFields } from '../../../base/value-paths.js';
+import type { LastValue } from '../../devices/api/device-attributes.js';
+import { nameToRef, toName } from '../../devices/api/device-names.js';
+import { reportTopic } from '../../devices/api/device-topic.js';
+import type { FindModel } from '../check/model-check.js';
+import { DeviceCache, type AttributesLease } from '../attributes/device-cache.js';
+import { attributeTypes, findTopicDevice, reportEnd } from '../attributes/attribute-names.js';
+import { findReportMs, mergeValues, reportToValues } from '../attributes/known-device.js';
+import type { DryRunDevice } from '../rule-view.js';
+import type { DeviceFeed } from '../state/rule-host.js';
+
+const devicesMax = 1000;
+const cacheBytesMax = 16 * 2 ** 20;
+
+/** Validates the simulated devices from a request or from flags. Throws `invalid-options` or `invalid-value`. */
+export function readDryRunDevices(given: unknown = {}): ReadonlyMap<string, DryRunDevice> {
+  const example = '{"boiler/b1": {"settings": {"limit": 90}}}';
+  if (!hasFields(given) || Object.keys(given).length > devicesMax) {
+    throw new ClusterError('invalid-options', `devices: give at most ${devicesMax} by name, as in ${example}`);
+  }
+  return new Map(Object.entries(given).map(([name, device]) => [toName(name), readDevice(name, device)]));
+}
+
+/** The device attributes that the rules of a dry run read. */
+export interface DryRunAttributes extends AttributesLease {
+  /** Records the values of a report, even if no rule has requested its device yet. */
+  onEvent(topic: string, value: unknown): void;
+}
+
+/** Creates a source of attributes that knows only the given devices. A dry run never reads the real directory. */
+export function createDryRunAttributes(
+  clock: Clock,
+  devices: ReadonlyMap<string, DryRunDevice> = new Map(),
+  findModel?: FindModel,
+): DryRunAttributes {
+  const reported = new Map<string, readonly LastValue[]>();
+  const valuesOf = (name: string): readonly LastValue[] =>
+    reported.get(name) ?? reportToValues({ properties: devices.get(name)?.latest }, 0);
+  const cache = new DeviceCache({
+    clock,
+    logger: silentLogger,
+    findBytesMax: () => cacheBytesMax,
+    readDevice: async (name) => {
+      const { labels = {}, settings = {}, wanted = {} } = devices.get(name) ?? {};
+      const model = findModel?.(nameToRef(name).product);
+      return { state: 'unknown', model, labels, settings, wanted: { values: wanted, version: 0 } };
+    },
+    readValues: async (name) => valuesOf(name),
+  });
+  const onEvent: DryRunAttributes['onEvent'] = (topic, value) => {
+    const name = topic.endsWith(reportEnd) ? findTopicDevice('', topic) : undefined;
+    if (name === undefined) return;
+    reported.set(name, mergeValues(valuesOf(name), reportToValues(value, findReportMs(value, clock.wallMs()))));
+  };
+  return { cache, onEvent, ready: async () => undefined, close: () => undefined };
+}
+
+/** Creates a feed of the given devices for totals. Their latest values have the time `startMs`. */
+export function createDryRunFeed(startMs: number, devices: ReadonlyMap<string, DryRunDevice> = new Map()): DeviceFeed {
+  return {
+    follow: () => ({ ready: Promise.resolve(), stop: () => undefined }),
+    async *list(patterns) {
+      const filter = createSubscriptionFilter(patterns);
+      const all = Array.from(devices, ([device, { labels = {} }]) => ({ device, labels }));
+      yield all.filter(({ device }) => filter.accepts(reportTopic(nameToRef(device))));
+    },
+    read: async (device) => {
+      const { latest: properties = {} } = devices.get(device) ?? {};
+      return { properties, timesMs: Object.fromEntries(Object.keys(properties).map((name) => [name, startMs])) };
+    },
+  };
+}
+
+function readDevice(name: string, given: unknown): DryRunDevice {
+  const known = Object.keys(attributeTypes);
+  const refuse = (what: string): ClusterError => new ClusterError('invalid-options', `device ${name}: give ${what}`);
+  if (!hasFields(given) || Object.keys(given).some((part) => !known.includes(part))) {
+    throw refuse(`an object with some of ${known.join(', ')}, as in {"settings": {"limit": 90}}`);
+  }
+  const read = (part: string): Readonly<Record<string, unknown>> => {
+    const fields = given[part] ?? {};
+    if (hasFields(fields)) return fields;
+    throw refuse(`${part} as an object`);
+  };
+  const labels = Object.entries(read('labels')).map(([label, text]) => {
+    if (typeof text === 'string') return [label, text] as const;
+    throw refuse(`the label ${label} as a string`);
+  });
+  return {
+    labels: Object.fromEntries(labels),
+    settings: read('settings'),
+    wanted: read('wanted'),
+    latest: read('latest'),
+  };
+}

@@ -1,0 +1,255 @@
+import type { InvokeOptions } from '../../../cluster/rpc/api.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { toClusterName, stripTenantPrefixes } from '../../../base/tenant-names.js';
+import { TimerQueue } from '../../../base/time/timer-queue.js';
+import { matchesPattern, type TopicPattern, topicSegment } from '../../../base/topic.js';
+import { hasFields } from '../../../base/value-paths.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { callWire, follow, nodesOf } from '../../../host/operations/call-nodes.js';
+import { eachPage } from '../../../host/operations/paging.js';
+import type { DeviceInfo } from '../../devices/api.js';
+import { readCompleteInfo } from '../../devices/api/device-attributes.js';
+import { nameToRef, toName } from '../../devices/api/device-names.js';
+import { productsOf } from '../../devices/api/node-products.js';
+import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../../history/api.js';
+import { historyService, historyWires, nestReadings, queryTimeoutMs } from '../../history/api/past-events.js';
+import {
+  findDeviceSegments,
+  findProducts,
+  findVisibleDevice,
+  type VisibleDevice,
+} from '../attributes/device-topics.js';
+import { reportEnd } from '../attributes/attribute-names.js';
+import { type KnownDevice, toKnown } from '../attributes/known-device.js';
+import { dayMs } from '../machine/window-calendar.js';
+import type { PastRequest } from './past-results.js';
+
+/** A device of the history, with its current entry in the directory. */
+export interface PastDevice extends VisibleDevice {
+  /** Cluster-wide name of the device, which includes its tenant. */
+  readonly name: string;
+  readonly reportTopic: string;
+  readonly known: KnownDevice;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** A stored report or event, restored to the form that it had on the bus. */
+export interface PastEvent {
+  readonly device: PastDevice;
+  readonly timeMs: number;
+  readonly topic: string;
+  readonly value: unknown;
+}
+
+/** Selects which part of the history is read. */
+export interface PastSelection extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
+  readonly patterns: readonly TopicPattern[];
+  /** True if a rule reads the attributes or labels of devices, which are then fetched from the directory. */
+  readonly needsFacts: boolean;
+  readonly cancel: CancelToken;
+  /** Maximum size of the events that are in memory at one time. */
+  readonly bytesMax: number;
+  /** Adds a note to the result of the run. */
+  readonly note: (text: string) => void;
+}
+
+type Stored = HistoryPoint | HistoryEntry;
+type Kind = 'report' | 'event' | 'connection';
+
+/** A sequence of stored events of one device in time order. `at` is the index of the next one to merge. */
+interface Run {
+  readonly name: string;
+  readonly items: Stored[];
+  at: number;
+}
+
+/** Maximum number of concurrent reads of the device directory. */
+const concurrentReadsMax = 64;
+
+/** Returns the kinds of stored events whose topics can match a pattern. */
+export function findKinds(pattern: TopicPattern): readonly Kind[] {
+  const device = findDeviceSegments(pattern);
+  const matches = (...end: string[]): boolean =>
+    device !== undefined && matchesPattern(pattern.text, [...device, ...end]);
+  return [
+    ...(matches('message', 'property', 'report') ? (['report'] as const) : []),
+    ...(matches('message', 'event', pattern.segments.at(-1) ?? '') ? (['event'] as const) : []),
+    ...(matches('online') || matches('offline') ? (['connection'] as const) : []),
+  ];
+}
+
+/**
+ * Returns the options for a call to the history service, preferring the instance on this node. Throws `not-found` if no
+ * node has the service.
+ */
+export function toHistoryOptions({ rpc, name }: HostNode, cancel: CancelToken): InvokeOptions {
+  const nodes = nodesOf(rpc, historyService);
+  if (nodes.length === 0) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
+  return nodes.includes(name) ? { cancel, node: name } : { cancel };
+}
+
+/**
+ * Reads stored events in time order. The history is sorted by device, so this class loads one time range at a time and
+ * merges the events of its devices.
+ */
+export class PastEvents {
+  readonly #node: HostNode;
+  readonly #selection: PastSelection;
+  readonly #kinds: ReadonlySet<Kind>;
+  readonly #filters: readonly { readonly product?: string; readonly devices?: readonly string[] }[];
+  /** Devices seen so far, by name. The value is undefined for a device that the rule cannot see. */
+  readonly #devices = new Map<string, PastDevice | undefined>();
+  /** Estimated heap size of the cached devices. */
+  bytes = 0;
+
+  constructor(node: HostNode, selection: PastSelection) {
+    const { patterns, tenant, devices } = selection;
+    this.#node = node;
+    this.#selection = selection;
+    this.#kinds = new Set(patterns.flatMap(findKinds));
+    const products = findProducts(patterns)?.map((product) => ({ product: toClusterName(tenant, product) }));
+    const named = devices?.map((device) => toClusterName(tenant, toName(device)));
+    this.#filters = named === undefined ? (products ?? [{}]) : [{ devices: named }];
+  }
+
+  /**
+   * Yields the events of consecutive time ranges. The length of a range adapts to what fits into memory. Ranges are
+   * whole days where those fit, because the history stores data by day.
+   */
+  async *read(fromMs: number, toMs: number): AsyncGenerator<{ events: Iterable<PastEvent>; endMs: number }> {
+    let spanMs = dayMs;
+    for (let startMs = fromMs; startMs < toMs;) {
+      const endMs = Math.min(toMs, startMs - (startMs % spanMs) + spanMs);
+      const { runs, bytes } = await this.#readRange(startMs, endMs);
+      if (bytes > this.#selection.bytesMax) {
+        if (spanMs === 1) {
+          throw new ClusterError('too-large', 'the reports of one moment are too many: choose some devices');
+        }
+        spanMs = Math.ceil(spanMs / 4);
+        continue;
+      }
+      await this.#loadDevices(runs);
+      yield { events: this.#merge(runs), endMs };
+      if (bytes < this.#selection.bytesMax / 4 && endMs - startMs === spanMs) spanMs *= 2;
+      startMs = endMs;
+    }
+  }
+
+  /** Loads a time range. Stops early, with an incomplete result, once `bytes` exceeds the limit. */
+  async #readRange(from: number, to: number): Promise<{ readonly runs: readonly Run[]; readonly bytes: number }> {
+    const { bytesMax, tenant, note } = this.#selection;
+    const runs: Run[] = [];
+    let bytes = 0;
+    for await (const { items, notes = [] } of this.#eachBatch(from, to)) {
+      for (const text of notes) note(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
+      let run = runs.at(-1);
+      for (const item of items) {
+        if (run?.name !== item.device || item.timeMs < (run.items.at(-1)?.timeMs ?? 0)) {
+          runs.push((run = { name: item.device, items: [], at: 0 }));
+          bytes += 200;
+        }
+        run.items.push(item);
+        bytes += 'kind' in item ? toLiveBytes(item, bytesMax, true) : weighPoint(item);
+      }
+      if (bytes > bytesMax) break;
+    }
+    return { runs, bytes };
+  }
+
+  /** Yields events and connects before reports, because a report with the same timestamp as a connect came after it. */
+  async *#eachBatch(from: number, to: number): AsyncGenerator<HistoryCompleteness & { items: readonly Stored[] }> {
+    const { scope, tenant, cancel } = this.#selection;
+    const { rpc } = this.#node;
+    const options = toHistoryOptions(this.#node, cancel);
+    const kinds = (['event', 'connection'] as const).filter((kind) => this.#kinds.has(kind));
+    for (const filter of this.#filters) {
+      const query = { ...filter, from, to, ...withoutUndefined({ scope, tenant }) };
+      const readPage = (after?: string) =>
+        callWire(
+          rpc,
+          historyWires.entries,
+          { ...query, kinds, limit: 5000, ...withoutUndefined({ after }) },
+          { ...options, timeoutMs: queryTimeoutMs },
+        );
+      if (kinds.length > 0) yield* eachPage(readPage);
+      if (this.#kinds.has('report')) yield* follow(rpc, historyWires.read, query, options);
+    }
+  }
+
+  /** Caches the devices of these runs that have not been seen yet. */
+  async #loadDevices(runs: readonly Run[]): Promise<void> {
+    const { tenant, needsFacts, cancel } = this.#selection;
+    const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
+    const loadDevice = async (name: string): Promise<void> => {
+      // The id of a device behind an edge begins with the prefix of that edge.
+      const mustRead = needsFacts || nameToRef(name).id.includes('/');
+      const info: DeviceInfo = mustRead
+        ? await readCompleteInfo(this.#node, name)
+        : { device: name, state: 'unknown', registered: false };
+      const seen = findVisibleDevice(this.#node, tenant, info);
+      const device = seen && {
+        ...seen,
+        name,
+        reportTopic: seen.root + reportEnd,
+        known: toKnown({ ...info, model: productsOf(this.#node).find(nameToRef(name).product)?.model }, undefined),
+        labels: info.labels ?? {},
+      };
+      this.#devices.set(name, device);
+      this.bytes += toLiveBytes(device, Infinity, true);
+    };
+    for (let at = 0; at < names.length; at += concurrentReadsMax) {
+      if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the devices');
+      await Promise.all(names.slice(at, at + concurrentReadsMax).map(loadDevice));
+    }
+  }
+
+  *#merge(runs: readonly Run[]): Generator<PastEvent> {
+    const queue = new TimerQueue<readonly [Run, PastDevice]>();
+    for (const run of runs) {
+      const device = this.#devices.get(run.name);
+      if (device !== undefined) queue.add(run.items[0]?.timeMs ?? 0, [run, device]);
+    }
+    for (let next = queue.take(); next !== undefined; next = queue.take()) {
+      const { 0: run, 1: device } = next;
+      const item = run.items[run.at];
+      run.at += 1;
+      const following = run.items[run.at];
+      if (following !== undefined) queue.add(following.timeMs, next);
+      if (item !== undefined) yield 'kind' in item ? entryToEvent(device, item) : pointToEvent(device, item);
+    }
+  }
+}
+
+function weighPoint({ properties }: HistoryPoint): number {
+  let bytes = 120;
+  for (const path in properties) {
+    const value = properties[path];
+    bytes += typeof value === 'string' ? 48 + 2 * value.length : 32;
+  }
+  return bytes;
+}
+
+function pointToEvent(device: PastDevice, { timeMs, properties: readings }: HistoryPoint): PastEvent {
+  const properties = isPlain(readings) ? readings : nestReadings(readings);
+  const value = { product: device.product, device: device.id, timeMs, properties };
+  return { device, timeMs, topic: device.reportTopic, value };
+}
+
+/** True if the readings are already in the form of a report, as most are, and need no `nestReadings`. */
+function isPlain(readings: HistoryPoint['properties']): boolean {
+  for (const path in readings) {
+    const value = readings[path];
+    const isChanged = typeof value === 'string' ? value.startsWith('[') : typeof value === 'bigint';
+    if (isChanged || path.includes('.') || path.includes('\\')) return false;
+  }
+  return true;
+}
+
+function entryToEvent(device: PastDevice, { timeMs, kind, name, value }: HistoryEntry): PastEvent {
+  const more = kind === 'event' ? { event: name, data: value } : hasFields(value) && value;
+  const topic = kind === 'event' ? `${device.root}/message/event/${topicSegment(name)}` : `${device.root}/${name}`;
+  return { device, timeMs, topic, value: { product: device.product, device: device.id, timeMs, ...more } };
+}

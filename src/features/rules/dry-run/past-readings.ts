@@ -1,0 +1,75 @@
+import { toClusterTopic } from '../../../cluster/access/tenant-bus.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { stripTenantPrefixes } from '../../../base/tenant-names.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { callWire } from '../../../host/operations/call-nodes.js';
+import type { HistoryPoint } from '../../history/api.js';
+import { HistoryIntake, historyWires, queryTimeoutMs } from '../../history/api/past-events.js';
+import { reportEnd } from '../attributes/attribute-names.js';
+import type { PastRequest } from './past-results.js';
+import { toHistoryOptions } from './past-events.js';
+
+export interface PastReadingsDeps extends Pick<PastRequest, 'scope' | 'tenant'> {
+  readonly node: HostNode;
+  /** If false, the readings are only counted, and not written to the history. */
+  readonly stores: boolean;
+  /** Cancellation token of the caller, not of the run: the run's deadline must not abort a write. */
+  readonly cancel: CancelToken;
+  readonly note: (text: string) => void;
+}
+
+/** Maximum points per write. The history validates this many in a few milliseconds. */
+const batchMax = 2000;
+
+/** Collects the readings that a rule publishes during a run over the history, and counts or stores them. */
+export class PastReadings {
+  /** Number of points written, or of points that would have been written if `stores` is false. */
+  count = 0;
+  readonly #deps: PastReadingsDeps;
+  readonly #intake: HistoryIntake;
+  readonly #waiting: HistoryPoint[] = [];
+
+  constructor(deps: PastReadingsDeps) {
+    this.#deps = deps;
+    this.#intake = new HistoryIntake({ tenant: deps.tenant, onDrop: (_topic, _count, why) => this.#refuse(why) });
+  }
+
+  /** True if `write` should be called now. */
+  get isFull(): boolean {
+    return this.#waiting.length >= batchMax;
+  }
+
+  /** Converts a published event to the points that the history would have recorded at `timeMs`. */
+  take(given: string, value: unknown, timeMs: number): void {
+    const { tenant, stores } = this.#deps;
+    if (!given.startsWith('/history/') && !given.endsWith(reportEnd)) return;
+    const topic = tenant === undefined ? given : toClusterTopic(tenant, given);
+    const { points } = this.#intake.take({ topic, value, timeMs });
+    if (stores) this.#waiting.push(...points);
+    else this.count += points.length;
+  }
+
+  /** Writes the queued points. Rejects with `unauthorized` for a device outside the scope. */
+  async write(): Promise<void> {
+    const { node, scope, tenant, cancel } = this.#deps;
+    while (this.#waiting.length > 0) {
+      const input = {
+        points: this.#waiting.splice(0, batchMax),
+        skipsFaults: true,
+        ...withoutUndefined({ scope, tenant }),
+      };
+      const { points, faults } = await callWire(node.rpc, historyWires.write, input, {
+        ...toHistoryOptions(node, cancel),
+        timeoutMs: queryTimeoutMs,
+      });
+      this.count += points;
+      if (faults[0] !== undefined) this.#refuse(faults[0].message);
+    }
+  }
+
+  #refuse(why: string): void {
+    const { tenant, note } = this.#deps;
+    note(`some readings are left out: ${tenant === undefined ? why : stripTenantPrefixes(tenant, why)}`);
+  }
+}

@@ -1,0 +1,279 @@
+import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
+import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
+import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { silentLogger } from '../../../base/logger.js';
+import type { Sliced } from '../../../base/time/slices.js';
+import { TimerQueue } from '../../../base/time/timer-queue.js';
+import type { LastValue } from '../../devices/api/device-attributes.js';
+import type { RuleMessage } from '../api.js';
+import { createEventEvaluator, type EventEvaluator } from '../event-evaluator.js';
+import { reportEnd } from '../attributes/attribute-names.js';
+import { mergeValues, reportToValues, toAttributes } from '../attributes/known-device.js';
+import type { RunActions } from '../flow/flow-runner.js';
+import { KeyState } from '../machine/key-state.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
+import { RuleMachine } from '../machine/rule-machine.js';
+import { TotalTable, totalToEvent } from '../totals/total-table.js';
+import { RuleMonitor } from '../rule-monitor.js';
+import { buildForEvents, buildForOutputs, type ProgramParts } from '../rule-program.js';
+import type { CompiledRule } from '../rule-reader.js';
+import { isAlarm } from '../state/note-alarm.js';
+import { createFinders, RemovedDevices } from '../state/removed-devices.js';
+import type { RuleJoins } from '../state/rule-joins.js';
+import { checkKey, isStateKey } from '../state/rule-role.js';
+import { PastAlarms } from './past-alarms.js';
+import type { FindModel } from '../check/model-check.js';
+import type { PastEvent } from './past-events.js';
+
+export interface PastRuleDeps {
+  readonly rule: CompiledRule;
+  readonly joins: RuleJoins;
+  readonly parts: ProgramParts;
+  readonly findModel?: FindModel | undefined;
+  /** Start of the run. Earlier events only initialize totals, joins and latest values. */
+  readonly fromMs: number;
+  /** If false, no action runs. */
+  readonly runsActions: boolean;
+  /** Called with each event or total that the rule processes. */
+  readonly onTaken?: (message: RuleMessage) => void;
+}
+
+interface PastKey {
+  readonly state: KeyState;
+  /** Time of the key's earliest entry in the timer queue, or `Infinity`. */
+  wakeMs: number;
+  /** Heap size of the state when it was last estimated. */
+  bytes: number;
+  useCount: number;
+}
+
+/** Cached result of matching a topic against the rule. */
+interface PastTopic {
+  /** Undefined if the topic does not match `from`. */
+  readonly captures: Readonly<Record<string, string>> | undefined;
+  readonly isJoined: boolean;
+}
+
+/** Size at which the cache of topics is cleared. */
+const topicsMax = 200_000;
+/**
+ * The size of a key is estimated only once in this many uses, because that takes longer than processing an event. The
+ * keys of a tenant's rule are estimated on every use.
+ */
+const weighEvery = 64;
+
+/**
+ * Replays stored events through one version of a rule. It uses the same state machine as a running rule, but holds all
+ * keys in memory and follows the time of the events instead of real time.
+ *
+ * `PastRunner` owns the clock and drives this class in time order. Before it passes an event to `take`, it calls `fire`
+ * for every time from `findNextMs` up to the time of that event. Before each call it sets the clock to the time of the
+ * timer or event.
+ *
+ * Errors of the rule are recorded in `monitor`, and alarms are collected in `alarms` without running actions. The class
+ * enforces no memory limit. The caller watches `bytes` and cuts the run short.
+ */
+export class PastRule {
+  readonly rule: CompiledRule;
+  readonly monitor: RuleMonitor;
+  readonly alarms: PastAlarms = new PastAlarms();
+  readonly #deps: PastRuleDeps;
+  readonly #machine: RuleMachine;
+  readonly #judge: EventEvaluator;
+  readonly #act: RunActions;
+  readonly #table: TotalTable | undefined;
+  readonly #from: SubscriptionFilter | undefined;
+  readonly #joined: SubscriptionFilter | undefined;
+  readonly #topics = new Map<string, PastTopic>();
+  readonly #keys = new Map<string, PastKey>();
+  /** Timers of the keys. An entry is stale, and is skipped, if its time is not the key's `wakeMs`. */
+  readonly #wakes = new TimerQueue<PastKey>();
+  /** Latest values by device. Undefined unless the rule reads `latest`. */
+  readonly #latest: Map<string, { readonly values: readonly LastValue[]; readonly bytes: number }> | undefined;
+  /** Time of the next total. It is `Infinity` until the first report arrives. */
+  #tickMs = Infinity;
+  /** Estimated heap size of the keys, the latest values and the table of totals. */
+  #bytes = 0;
+
+  constructor(deps: PastRuleDeps) {
+    const { rule, joins, parts, fromMs } = deps;
+    const monitor = new RuleMonitor(rule.name, { clock: parts.clock, logger: silentLogger });
+    const removed = new RemovedDevices(rule);
+    const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
+    [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
+    this.#act = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
+    this.#judge = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
+    this.#machine = new RuleMachine(rule.plan, {
+      ...createFinders(rule.name, undefined, () => removed),
+      findModel: deps.findModel,
+      join: (message, variables) => joins.join(message, variables),
+      output: (_key, output, isFired) => this.#onOutput(output, isFired),
+      failed: (error, message) => monitor.outputFailed(error, message),
+      count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
+      lacked: (field) => monitor.lacked(field),
+      behind: (key, timeMs) => monitor.onClockReset(key, timeMs),
+      mayHold: () => true,
+    });
+    this.#table = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
+    this.#from = toFilter((rule.total ?? rule).from);
+    this.#joined = toFilter(findJoined(rule));
+    this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
+    for (const key of joins.watchedKeys()) {
+      if (isStateKey(key)) this.#updateKey(key, (state) => this.#machine.watch(state, fromMs));
+    }
+  }
+
+  /** Estimated heap size of this rule's state. */
+  get bytes(): number {
+    return this.#bytes + this.alarms.bytes + 100 * this.#wakes.size;
+  }
+
+  /**
+   * Returns the next time at which `fire` has work. A total includes the readings with exactly its timestamp, so a
+   * total at or after `openMs`, for which events may still follow, is not due yet.
+   */
+  findNextMs(openMs: number): number {
+    return Math.min(this.#wakes.nextMs, this.#tickMs < openMs ? this.#tickMs : Infinity);
+  }
+
+  /**
+   * Fires one key's timer, or else emits the totals, for the time from `findNextMs`. The clock MUST be set to that
+   * time.
+   */
+  *fire(nowMs: number): Sliced<void> {
+    const { total, plan } = this.rule;
+    const key = this.#wakes.take(nowMs);
+    if (key?.wakeMs === nowMs) {
+      key.wakeMs = Infinity;
+      this.#resetBudget();
+      this.#updateKey(key.state.key, (state) => this.#machine.advance(state, nowMs));
+    }
+    if (key !== undefined || total === undefined || this.#table === undefined) return;
+    this.#tickMs += total.everyMs;
+    for (const [name, sum] of yield* this.#table.sum(total, nowMs)) {
+      this.#take(totalToEvent(plan, name, nowMs, sum), nowMs, name);
+      yield;
+    }
+  }
+
+  /** Processes an event. All timers up to its time MUST have fired, and the clock MUST be set to that time. */
+  take(past: PastEvent): void {
+    const { topic, value, timeMs } = past;
+    const { captures, isJoined } = this.#topics.get(topic) ?? this.#matchTopic(topic);
+    try {
+      if (isJoined) this.#deps.joins.latest?.set(topic, value);
+      if (captures !== undefined && this.#table !== undefined) this.#addToTotal(this.#table, past);
+    } catch (error) {
+      this.monitor.report(error);
+    }
+    if (captures !== undefined && this.#table === undefined && timeMs >= this.#deps.fromMs) {
+      this.#take(this.#toEvent(past, captures), timeMs);
+    }
+    this.#updateLatest(past);
+  }
+
+  #updateLatest({ device, topic, value, timeMs }: PastEvent): void {
+    if (this.#latest !== undefined && topic.endsWith(reportEnd)) {
+      const before = this.#latest.get(device.name);
+      const values = mergeValues(before?.values ?? [], reportToValues(value, timeMs));
+      const bytes = toLiveBytes(values, Infinity, true);
+      this.#bytes += bytes - (before?.bytes ?? 0);
+      this.#latest.set(device.name, { values, bytes });
+    }
+  }
+
+  #addToTotal(table: TotalTable, { device, value, timeMs }: PastEvent): void {
+    const { everyMs = 1 } = this.rule.total ?? {};
+    const sinceMs = Math.max(timeMs, this.#deps.fromMs) - 1;
+    this.#tickMs = Math.min(this.#tickMs, sinceMs - (sinceMs % everyMs) + everyMs);
+    table.setLabels(device.name, device.labels);
+    table.take(device.name, value, timeMs);
+  }
+
+  #toEvent({ device, topic, value }: PastEvent, captures: RuleMessage['captures']): RuleEvent {
+    const { names } = this.rule.attributes;
+    const event = { topic, value, headers: noHeaders, source: '', captures: { ...captures }, variables: undefined };
+    if (names.length === 0) return event;
+    const known = this.#latest
+      ? { ...device.known, values: this.#latest.get(device.name)?.values ?? [] }
+      : device.known;
+    return { ...event, facts: toAttributes(known, names, event) };
+  }
+
+  #take(event: RuleEvent, nowMs: number, ownKey?: string): void {
+    const { monitor } = this;
+    this.#resetBudget();
+    this.#deps.onTaken?.(event);
+    try {
+      const verdict = ownKey ?? this.#judge(event, event);
+      if (verdict === true) void this.#act(event);
+      else if (typeof verdict !== 'string') monitor.ended('filtered', event);
+      else this.#updateKey(checkKey(verdict), (state) => monitor.ended(this.#machine.take(state, event, nowMs), event));
+    } catch (error) {
+      monitor.failed(error, event);
+    }
+  }
+
+  /**
+   * Resets the step limit and the budget before each event or timer. A running rule of a tenant would wait for its
+   * quota, but no real time passes in a replay.
+   */
+  #resetBudget(): void {
+    this.rule.meter?.open();
+    this.rule.budget?.refill();
+  }
+
+  /** Applies a change to the state of a key, and then updates the key's timer and estimated size. */
+  #updateKey(name: string, change: (state: KeyState) => void): void {
+    let key = this.#keys.get(name);
+    if (key === undefined) {
+      key = { state: new KeyState(name), wakeMs: Infinity, bytes: 0, useCount: 0 };
+      this.#keys.set(name, key);
+    }
+    try {
+      change(key.state);
+    } finally {
+      const dueMs = Math.max(this.#machine.dueMs(key.state), this.#deps.parts.clock.wallMs());
+      if (dueMs < key.wakeMs) this.#wakes.add((key.wakeMs = dueMs), key);
+      if (key.useCount % weighEvery === 0 || this.rule.budget !== undefined) {
+        const bytes = weighKey(key.state);
+        this.#bytes += bytes - key.bytes;
+        key.bytes = bytes;
+      }
+      key.useCount += 1;
+    }
+  }
+
+  #onOutput(output: RuleMessage, isFired: boolean): void {
+    if (isFired) this.monitor.fired(output);
+    if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) return this.alarms.take(output.output);
+    // A window that began before the run is incomplete, and must not replace the correct result in the history.
+    if (!(Number(output.variables?.['windowStartMs']) < this.#deps.fromMs)) void this.#act(output);
+  }
+
+  #matchTopic(topic: string): PastTopic {
+    const shared = new SharedEvent(topic, null, { headers: noHeaders, source: '', expiresAt: undefined });
+    const from = this.#from?.accepts(topic) === true ? this.#from : undefined;
+    const captures = from && this.rule.capturesOf(new OwnEvent(shared, null, from.patterns));
+    const known = { captures, isJoined: this.#joined?.accepts(topic) === true };
+    if (this.#topics.size >= topicsMax) this.#topics.clear();
+    this.#topics.set(topic, known);
+    return known;
+  }
+}
+
+/** Returns the topic patterns of the rule's `latest` joins. */
+export function findJoined({ joins }: CompiledRule): readonly string[] {
+  return joins.flatMap(({ kind, source }) => (kind === 'latest' ? [source] : []));
+}
+
+const noHeaders = Object.freeze({});
+
+function toFilter(patterns: readonly string[]): SubscriptionFilter | undefined {
+  return patterns.length === 0 ? undefined : createSubscriptionFilter(patterns);
+}
+
+function weighKey({ key, windows, heldBytes, hits, previous, published, event, cause, alarm }: KeyState): number {
+  const values = [key, windows.map((one) => [one.numbers, one.values]), hits, previous, published, event, cause, alarm];
+  return 400 + 8 * heldBytes + toLiveBytes(values, Infinity, true);
+}

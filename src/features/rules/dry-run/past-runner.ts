@@ -1,0 +1,245 @@
+import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
+import { CancelSource, type CancelToken } from '../../../base/cancel.js';
+import { after } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { toOwnName } from '../../../base/tenant-names.js';
+import { finishWithPauses, type Sliced } from '../../../base/time/slices.js';
+import { createYield } from '../../../base/time/turns.js';
+import { nextTurn } from '../../../base/time/waiting.js';
+import { parsePattern, type TopicPattern } from '../../../base/topic.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { findHint } from '../check/rule-hints.js';
+import { dayMs } from '../machine/window-calendar.js';
+import type { CompiledRule } from '../rule-reader.js';
+import { compareAlarms } from './past-alarms.js';
+import type { PastRequest, PastRun, PastVersion } from './past-results.js';
+import { PastChart } from './past-chart.js';
+import { findKinds, type PastEvent, PastEvents } from './past-events.js';
+import { PastReadings } from './past-readings.js';
+import { findJoined, PastRule, type PastRuleDeps } from './past-rule.js';
+import type { DryRunClock } from './dry-run-clock.js';
+import { createDryRunServices } from './dry-run-services.js';
+
+/** A compiled rule with its open joins. */
+export type OpenRule = Pick<PastRuleDeps, 'rule' | 'joins' | 'findModel'>;
+
+export interface PastRunnerSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
+  readonly node: HostNode;
+  /** Simulated clock with which the rules were compiled. It starts at the year 1970. */
+  readonly clock: DryRunClock;
+  readonly edited: OpenRule;
+  readonly stored: OpenRule | undefined;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** If true, the readings that the edited rule publishes are stored in the history. */
+  readonly fills: boolean;
+  readonly deadlineMs: number;
+  /** Memory limit for the state of the rules. Loaded events may take half as much in addition. */
+  readonly bytesMax: number;
+  readonly cancel: CancelToken;
+  readonly notes: readonly string[];
+}
+
+const sliceMs = 10;
+const notesMax = 20;
+
+/**
+ * Replays a range of the history through the edited version of a rule and, if given, the stored version, and compares
+ * their alarms. It serves both the dry run and `fill`.
+ *
+ * Events and timers are processed in time order on a simulated clock and a private bus. The run yields to the event
+ * loop every `sliceMs`. If it exceeds its deadline or its memory limit, it is cut short and returns the results so far
+ * with a note.
+ */
+export class PastRunner {
+  readonly #setup: PastRunnerSetup;
+  readonly #notes: Set<string>;
+  /** Cancelled when the caller cancels or the run is cut short. */
+  readonly #end = new CancelSource();
+  readonly #bus: ReturnType<typeof createLocalBus>;
+  readonly #rules: readonly [PastRule, ...PastRule[]];
+  readonly #events: PastEvents;
+  readonly #chart: PastChart;
+  readonly #readings: PastReadings;
+  #eventCount = 0;
+
+  constructor(setup: PastRunnerSetup) {
+    const { node, clock, edited, stored, fromMs, toMs, fills, bytesMax } = setup;
+    const note = (text: string): void => void (this.#notes.size < notesMax && this.#notes.add(text));
+    const versions = stored === undefined ? [edited.rule] : [edited.rule, stored.rule];
+    this.#setup = setup;
+    this.#notes = new Set(setup.notes);
+    const patterns = selectPatterns(versions, note);
+    const needsAttributes = versions.some(
+      ({ attributes, total }) => attributes.names.length > 0 || total?.label !== undefined,
+    );
+    this.#events = new PastEvents(node, {
+      ...setup,
+      patterns,
+      needsFacts: needsAttributes,
+      note,
+      cancel: this.#end,
+      bytesMax: bytesMax / 2,
+    });
+    this.#chart = new PastChart(edited.rule, fromMs, toMs);
+    this.#readings = new PastReadings({ ...setup, stores: fills, note });
+    this.#bus = createLocalBus({
+      name: 'trial',
+      clock,
+      hooks: {
+        onPublish: (draft) => {
+          this.#readings.take(draft.topic, draft.value, clock.wallMs());
+          return draft;
+        },
+      },
+    });
+    const parts = { bus: this.#bus, clock, cancel: this.#end, services: createDryRunServices(clock, () => undefined) };
+    const onTaken = ({ value }: { readonly value: unknown }): void => this.#chart.take(value, clock.wallMs());
+    this.#rules = [
+      new PastRule({ ...edited, parts, fromMs, onTaken, runsActions: !edited.rule.mayWait }),
+      ...(stored === undefined ? [] : [new PastRule({ ...stored, parts, fromMs, runsActions: false })]),
+    ];
+  }
+
+  async run(): Promise<PastRun> {
+    const { node, cancel, deadlineMs } = this.#setup;
+    const { clock } = node.parts;
+    const cancelTimer = clock.setTimer(after(clock.now(), deadlineMs), () => this.#cut('its deadline has passed'));
+    const unlisten = cancel.listen(() => this.#end.cancel());
+    try {
+      await this.#play().catch((error: unknown) => {
+        // Cutting the run short aborts the read of the history with an error, which is expected.
+        if (!this.#end.cancelled || cancel.cancelled) throw error;
+      });
+      await this.#readings.write();
+      return await finishWithPauses(this.#summarize(), createYield(clock));
+    } finally {
+      cancelTimer();
+      unlisten();
+      this.#bus.stop();
+    }
+  }
+
+  #cut(why: string): void {
+    if (!this.#end.cancelled) this.#notes.add(`the run was cut, because ${why}`);
+    this.#end.cancel();
+  }
+
+  async #play(): Promise<void> {
+    const { node, fromMs, toMs, bytesMax } = this.#setup;
+    const { clock } = node.parts;
+    const leadMs = Math.max(...this.#rules.map(({ rule }) => findLeadMs(rule)));
+    for await (const { events, endMs } of this.#events.read(Math.max(0, fromMs - leadMs), toMs)) {
+      let pauseAt = clock.now();
+      for (const _ of this.#playRange(events, endMs)) {
+        if (clock.now() < pauseAt && !this.#readings.isFull) continue;
+        await nextTurn(clock);
+        await this.#readings.write();
+        if (this.#rules.reduce((sum, { bytes }) => sum + bytes, this.#events.bytes) > bytesMax) {
+          this.#cut('its keys and alarms fill their memory; choose some devices');
+        }
+        if (this.#end.cancelled) return;
+        pauseAt = after(clock.now(), sliceMs);
+      }
+    }
+  }
+
+  *#playRange(events: Iterable<PastEvent>, endMs: number): Sliced<void> {
+    const { clock } = this.#setup;
+    for (const event of events) {
+      if (this.#findNextMs(event.timeMs) <= event.timeMs) yield* this.#fireUntil(event.timeMs);
+      clock.jumpTo(event.timeMs);
+      for (const rule of this.#rules) rule.take(event);
+      this.#eventCount += 1;
+      yield;
+    }
+    yield* this.#fireUntil(endMs - 1, endMs);
+    clock.jumpTo(endMs);
+  }
+
+  *#fireUntil(untilMs: number, openMs = untilMs): Sliced<void> {
+    for (let nextMs = this.#findNextMs(openMs); nextMs <= untilMs; nextMs = this.#findNextMs(openMs)) {
+      this.#setup.clock.jumpTo(nextMs);
+      for (const rule of this.#rules) if (rule.findNextMs(openMs) === nextMs) yield* rule.fire(nextMs);
+      yield;
+    }
+  }
+
+  #findNextMs(openMs: number): number {
+    return Math.min(this.#rules[0].findNextMs(openMs), this.#rules[1]?.findNextMs(openMs) ?? Infinity);
+  }
+
+  *#summarize(): Sliced<PastRun> {
+    const { clock, fromMs, toMs } = this.#setup;
+    const [edited, stored] = this.#rules;
+    const reachedMs = Math.max(fromMs, clock.wallMs());
+    const { timesMs, periodMs, series } = this.#chart;
+    return {
+      rule: toOwnName(edited.rule.name),
+      fromMs,
+      toMs,
+      reachedMs,
+      events: this.#eventCount,
+      edited: yield* this.#describe(edited, reachedMs),
+      ...(stored && { stored: yield* this.#describe(stored, reachedMs) }),
+      ...(yield* compareAlarms(edited.alarms.byKey, stored?.alarms.byKey ?? new Map())),
+      timesMs,
+      periodMs,
+      series,
+      points: this.#readings.count,
+      notes: [...this.#notes],
+    };
+  }
+
+  *#describe({ rule, monitor, alarms }: PastRule, reachedMs: number): Sliced<PastVersion> {
+    // A dry run has no subscribers, so `unheard` would be misleading.
+    const counters = { ...monitor.counters, unheard: 0 };
+    const { lastError } = monitor;
+    const hint =
+      counters.in === 0
+        ? 'the history has no event for it in this time'
+        : findHint(rule.from, counters, [], monitor.missingField);
+    return {
+      counters,
+      ...(lastError && { lastError: { timeMs: lastError.timeMs, message: lastError.message.slice(0, 1000) } }),
+      ...(hint !== undefined && { hint }),
+      ...(yield* this.#chart.countAlarms(alarms, reachedMs)),
+    };
+  }
+}
+
+/**
+ * Returns how long before the start of the run the replay must begin. Totals, joins and `latest` need earlier values.
+ */
+function findLeadMs(rule: CompiledRule): number {
+  if (rule.total !== undefined && rule.total.maxAgeMs < Infinity) return rule.total.maxAgeMs;
+  return rule.total !== undefined || findJoined(rule).length > 0 || rule.attributes.names.includes('latest')
+    ? dayMs
+    : 0;
+}
+
+function parse(patterns: readonly string[]): TopicPattern[] {
+  return patterns.flatMap((text) => parsePattern(text));
+}
+
+function isStored(pattern: TopicPattern): boolean {
+  return findKinds(pattern).length > 0;
+}
+
+/**
+ * Returns the patterns of the rules for which the history has events. Throws `invalid-options` if the first rule would
+ * get none.
+ */
+function selectPatterns(rules: readonly CompiledRule[], note: (text: string) => void): readonly TopicPattern[] {
+  const [edited = [], stored = []] = rules.map((rule) => parse((rule.total ?? rule).from));
+  if (!edited.some(isStored)) {
+    const storedKinds = 'the reports, events, online and offline below /device';
+    throw new ClusterError('invalid-options', `the history has only ${storedKinds}, and the rule takes none of them`);
+  }
+  const all = [...edited, ...stored, ...parse(rules.flatMap((rule) => findJoined(rule)))];
+  for (const { text } of all.filter((one) => !isStored(one))) note(`the history has no events of ${text}`);
+  return [
+    ...all.filter(isStored),
+    ...parse(rules.flatMap(({ attributes }) => (attributes.names.includes('latest') ? attributes.reports : []))),
+  ];
+}

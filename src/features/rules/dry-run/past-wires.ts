@@ -1,0 +1,38 @@
+import type { ServiceInstance } from '../../../cluster/rpc/api.js';
+import { call } from '../../../cluster/rpc/contract.js';
+import { ClusterError } from '../../../base/errors.js';
+import { byMethod, findCapable } from '../../../host/capabilities.js';
+import { defineWire } from '../../../host/operations/wire.js';
+import { rulesService } from '../cluster/service-name.js';
+import type { PastRequest, PastResult } from './past-results.js';
+
+/** Default deadline of a run. It is below the one minute that proxies typically wait for a response. */
+export const defaultDeadlineMs = 50_000;
+
+/** Extra time that a caller waits, because a run still responds after its deadline. */
+const responseGraceMs = 10_000;
+
+/** Runs a rule over the history, and sends nothing. */
+export const tryPastWire = {
+  ...defineWire(rulesService, 'tryHistory', call<PastRequest, PastResult>()),
+  findAble,
+};
+
+/** Runs a rule over the history, and stores the readings that the rule publishes. */
+export const fillWire = { ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()), findAble };
+
+/** Returns the call options for a run. */
+export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
+  return { timeoutMs: deadlineMs + responseGraceMs };
+}
+
+async function findAble(
+  _input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[]> {
+  const capable = findCapable(await instances(), byMethod('tryHistory'));
+  if (capable.length > 0) return capable;
+  throw new ClusterError('incompatible', 'no node can run a rule over the history yet: upgrade the nodes first', {
+    ran: false,
+  });
+}

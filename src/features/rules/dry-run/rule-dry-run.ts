@@ -1,0 +1,187 @@
+import type { CancelToken } from '../../../base/cancel.js';
+import { errorText } from '../../../base/errors.js';
+import { silentLogger } from '../../../base/logger.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
+import { findHint } from '../check/rule-hints.js';
+import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
+import type { AlarmPlan } from '../machine/rule-plan.js';
+import { RuleRunner } from '../rule-runner.js';
+import type { RuleActivity, DryRunDevice, DryRunEvent } from '../rule-view.js';
+import type { RuleHost } from '../state/rule-host.js';
+import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
+import type { DryRunRequest, TrialResult } from '../cluster/rule-results.js';
+import { watchRule } from '../cluster/watch-rule.js';
+import { DryRunClock } from './dry-run-clock.js';
+import { createDryRunAttributes, createDryRunFeed, type DryRunAttributes } from './dry-run-devices.js';
+import { createDryRunServices, type RecordOutput, withoutEffects } from './dry-run-services.js';
+
+/** The input of a dry run. */
+export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {
+  readonly sources: readonly RuleSource[];
+  readonly language: RuleLanguage;
+  readonly host: Pick<RuleHost, 'codec' | 'openTable'>;
+  readonly events: readonly DryRunEvent[];
+  readonly devices?: ReadonlyMap<string, DryRunDevice>;
+  /** Start time of the run, unless an event has a time. */
+  readonly nowMs: number;
+  readonly cancel: Pick<CancelToken, 'cancelled'>;
+  readonly onActivity: (activity: RuleActivity) => void;
+  /** Called between the slices in which the rules are compiled. */
+  readonly pause?: () => Promise<void>;
+  /** Called with the names of the rules after compiling, before they open a table. */
+  readonly onCompiled?: (names: readonly string[]) => void;
+  /**
+   * Called with each warning about the rules, before they run. If undefined, a rule's first warning becomes its hint.
+   */
+  readonly warn?: (warning: string) => void;
+}
+
+/**
+ * The outcome of a dry run. `hasPlans` is true if timers are pending, so that more could happen in a longer run.
+ * `lacking` lists the rules with `RuleStats.lacksFields`.
+ */
+export type DryRunOutcome = Pick<TrialResult, 'faults' | 'rules'> & {
+  readonly hasPlans: boolean;
+  readonly lacking: readonly string[];
+};
+
+/** Runs rules on a private bus and a simulated clock. Their actions are recorded and have no outside effect. */
+export function runDryRun(setup: DryRunSetup): Promise<DryRunOutcome> {
+  return new RuleDryRun(setup).run();
+}
+
+class RuleDryRun {
+  readonly #setup: DryRunSetup;
+  readonly #clock: DryRunClock;
+  readonly #bus: ReturnType<typeof createLocalBus>;
+  /** Up to 1000 topics of the input events, used for hints. */
+  readonly #topics = new Set<string>();
+  /** Attributes of the simulated devices. Created only if a rule reads them. */
+  #attributes: DryRunAttributes | undefined;
+  /** True while an input event is being published, so that it is not recorded as an output. */
+  #isFeeding = false;
+  #isEnded = false;
+  readonly #record: RecordOutput = (action, target, value) =>
+    this.#report({ kind: 'output', atMs: this.#clock.wallMs(), action, target, value });
+
+  constructor(setup: DryRunSetup) {
+    this.#setup = setup;
+    this.#clock = new DryRunClock(setup.events.find(({ atMs }) => atMs !== undefined)?.atMs ?? Math.floor(setup.nowMs));
+    this.#bus = createLocalBus({
+      name: 'trial',
+      clock: this.#clock,
+      hooks: {
+        onPublish: (draft) => {
+          if (!this.#isFeeding) this.#record('publish', draft.topic, draft.value);
+          this.#isFeeding = false;
+          return draft;
+        },
+      },
+    });
+    this.#bus.respond('/device/*/*/command/*', ({ topic, value }) => this.#record('command', topic, value));
+  }
+
+  async run(): Promise<DryRunOutcome> {
+    const {
+      sources,
+      language,
+      answers,
+      host: { codec },
+    } = this.#setup;
+    const [clock, bus] = [this.#clock, this.#bus];
+    const compiling = compileRulesInSlices(sources, clock, {
+      ...language,
+      steps: withoutEffects(language.steps ?? {}, this.#record),
+    });
+    const compiled = await finishWithPauses(compiling, this.#setup.pause);
+    if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false, lacking: [] };
+    this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
+    for (const warning of compiled.rules.flatMap((rule) => rule.findWarnings())) this.#setup.warn?.(warning);
+    const services = createDryRunServices(clock, this.#record, answers);
+    const host: RuleHost = {
+      codec,
+      findModel: language.findModel,
+      openFacts: () => (this.#attributes ??= createDryRunAttributes(clock, this.#setup.devices, language.findModel)),
+      devices: createDryRunFeed(clock.wallMs(), this.#setup.devices),
+      openTable: (...table) => this.#setup.host.openTable(...table),
+      openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),
+    };
+    const runner = new RuleRunner({ bus, clock, logger: silentLogger, services, host }, compiled.rules, { drainMs: 0 });
+    for (const { name } of compiled.rules) {
+      watchRule({ runner, clock, services }, name, (create) => this.#report(create()));
+    }
+    await runner.start();
+    try {
+      await this.#play();
+      const lacking = runner.stats().flatMap(({ name, lacksFields }) => (lacksFields ? [name] : []));
+      return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans, lacking };
+    } finally {
+      this.#isEnded = true;
+      await Promise.all([runner.stop(), clock.runTo(clock.wallMs() + 10_000, () => false)]);
+      bus.stop();
+    }
+  }
+
+  async #play(): Promise<void> {
+    const { events, waitMs = 0, cancel } = this.#setup;
+    const isOver = (): boolean => cancel.cancelled;
+    for (const event of events) {
+      await this.#clock.runTo(event.atMs ?? 0, isOver);
+      if (isOver()) return;
+      this.#feed(event);
+    }
+    await this.#clock.runTo(this.#clock.wallMs() + waitMs, isOver);
+  }
+
+  #feed({ topic, value, headers = {}, request = false }: DryRunEvent): void {
+    if (topic === undefined) return;
+    const event = { kind: 'event', atMs: this.#clock.wallMs(), rule: '', topic, value } as const;
+    if (request) {
+      this.#bus
+        .request(topic, value, { headers })
+        .catch((error: unknown) => this.#report({ ...event, outcome: 'failed', why: errorText(error) }));
+      return;
+    }
+    if (this.#topics.size < 1000) this.#topics.add(topic);
+    this.#attributes?.onEvent(topic, value);
+    this.#isFeeding = true;
+    const { local, groups } = this.#bus.publish(topic, value, { headers });
+    if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });
+  }
+
+  #summarize(runner: RuleRunner): TrialResult['rules'] {
+    const rules = runner.compiled();
+    return runner.stats().map((stats, index) => {
+      // A dry run has no subscribers, so `unheard` would be misleading.
+      const counters = { ...stats.counters, unheard: 0 };
+      const found =
+        this.#topics.size === 0
+          ? undefined
+          : findHint(
+              (rules[index]?.total ?? rules[index])?.from ?? [],
+              counters,
+              [...this.#topics],
+              stats.missingField,
+            );
+      const stuck = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
+      const hint = found ?? stuck ?? (this.#setup.warn === undefined ? rules[index]?.findWarnings()[0] : undefined);
+      return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
+    });
+  }
+
+  /**
+   * Returns a hint if an alarm is still active because no event has a field that `clear` reads. No counter shows such a
+   * misspelled field, because `raise` still has a result.
+   */
+  #explainActive(alarm: AlarmPlan | undefined): string | undefined {
+    const fields = this.#setup.events.flatMap(({ topic, value, headers = {} }) =>
+      topic === undefined ? [] : alarm?.findMissingForClear?.({ topic, value, headers, source: '', captures: {} }),
+    );
+    if (fields.length === 0 || fields.includes(undefined)) return undefined;
+    return `the alarm cannot clear, because no event had the field ${fields[0]}; check its name`;
+  }
+
+  #report(activity: RuleActivity): void {
+    if (!this.#isEnded) this.#setup.onActivity(activity);
+  }
+}

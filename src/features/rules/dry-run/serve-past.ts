@@ -1,0 +1,274 @@
+import { boolean, fields, list, text } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import { parseYaml, withYaml } from '../../../config/yaml.js';
+import type { CancelToken } from '../../../base/cancel.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
+import { finishWithPauses } from '../../../base/time/slices.js';
+import { createYield } from '../../../base/time/turns.js';
+import { majorityMs } from '../../../base/time/cautious-time.js';
+import { shareOfHeap } from '../../../base/heap-table.js';
+import { warnedSteps } from '../../../expression/work-meter.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
+import { readRange } from '../../history/api/past-events.js';
+import { shared } from '../../shared/feature.js';
+import type { RuleNode, RuleStep } from '../api.js';
+import { createLocalHost } from '../cluster/local-host.js';
+import type { RuleInfo } from '../cluster/rule-results.js';
+import type { ServedRules } from '../cluster/served-rules.js';
+import { rulesService } from '../cluster/service-name.js';
+import { findChild, textOf } from '../fields/yaml-nodes.js';
+import { type CompileResult, compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
+import type { CompiledRule } from '../rule-reader.js';
+import { LatestValues } from '../state/latest-values.js';
+import { RuleJoins } from '../state/rule-joins.js';
+import type { PastRequest, PastResult } from './past-results.js';
+import { pastInputs } from './past-operations.js';
+import { fillWire, toTimeout, tryPastWire, defaultDeadlineMs } from './past-wires.js';
+import { type OpenRule, PastRunner } from './past-runner.js';
+import { DryRunClock } from './dry-run-clock.js';
+import { withoutEffects } from './dry-run-services.js';
+import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.js';
+import { listTimedProducts } from '../check/product-compatibility.js';
+
+/** The parts of the rules service that a run over the history uses. */
+export interface PastService {
+  readonly node: HostNode;
+  readonly served: ServedRules;
+  readonly withSources: (
+    text: string,
+    compile: (sources: readonly RuleSource[]) => Promise<CompileResult>,
+  ) => Promise<CompileResult>;
+  readonly cancel: CancelToken;
+  readonly fills: boolean;
+  /** Fetches the info of a running rule. Rejects with `not-found`. */
+  readonly readInfo: (name: string) => Promise<RuleInfo>;
+}
+
+const requestFields = fields({ ...pastInputs, scope: list(text()), tenant: text(), here: boolean() });
+/** Maximum concurrent runs on a node. Together they take less than a sixth of the heap. */
+const runsMax = 3;
+const runBytesMax = 96 * 2 ** 20;
+/** The tenant of each active run, by node. `undefined` stands for the operator. */
+const running = new WeakMap<HostNode, (string | undefined)[]>();
+
+/** Handles `tryHistory` and `fill`. Rejects with `overloaded` while the node has too many runs. */
+export async function servePast(service: PastService, given: PastRequest): Promise<PastResult> {
+  const { node } = service;
+  const request = read(requestFields, given, { of: 'a run over the history' });
+  const owners = running.get(node) ?? [];
+  // A tenant may have one run, and never gets the last slot, which is reserved for the operator.
+  if (
+    request.tenant === undefined
+      ? owners.length >= runsMax
+      : owners.length >= runsMax - 1 || owners.includes(request.tenant)
+  ) {
+    throw new ClusterError('overloaded', 'other rules run over the history now: try again later', { ran: false });
+  }
+  running.set(node, owners);
+  owners.push(request.tenant);
+  try {
+    return await new PastCall(service, request).answer();
+  } finally {
+    owners.splice(owners.indexOf(request.tenant), 1);
+  }
+}
+
+/**
+ * One request: compiles the edited and the stored rule, and either runs them here or forwards the request to a node
+ * that runs the stored rule.
+ */
+class PastCall {
+  readonly #service: PastService;
+  readonly #request: PastRequest;
+  readonly #clock = new DryRunClock(0);
+  readonly #notes: string[] = [];
+  readonly #joins: RuleJoins[] = [];
+  readonly #bytesMax: number;
+  #tenant: string | undefined;
+
+  constructor(service: PastService, request: PastRequest) {
+    this.#service = service;
+    this.#request = request;
+    this.#tenant = request.tenant;
+    const { heapLimitBytes = Infinity } = createLocalHost(service.node.parts);
+    this.#bytesMax = Math.min(runBytesMax, shareOfHeap('ruleTrial', heapLimitBytes));
+  }
+
+  async answer(): Promise<PastResult> {
+    const { node, fills, readInfo } = this.#service;
+    const { from, to, zone = 'UTC', here } = this.#request;
+    const nowMs = Math.floor(majorityMs(node.parts.clock));
+    const requested = readRange({ from, to, zone }, nowMs);
+    const range = { fromMs: requested.fromMs, toMs: Math.min(requested.toMs, nowMs + 1) };
+    if (range.fromMs >= range.toMs) {
+      throw new ClusterError('invalid-options', 'from: give a time before now and before to');
+    }
+    const compiled = await this.#compile(this.#request.text, true);
+    if (compiled.kind === 'faulty') return { faults: compiled.faults.slice(0, 200) };
+    const rule = this.#choose(compiled.rules);
+    const info = await readInfo(rule.name).catch((error: unknown) => {
+      if (readField(error, 'code') === 'not-found') return undefined;
+      throw error;
+    });
+    // Only a node that runs the rule has its tables, so forward the request to such a node.
+    const candidates = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
+    if (here !== true && candidates[0] !== undefined && !candidates.includes(node.name)) {
+      const options = { node: candidates[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
+      return callWire(node.rpc, fills ? fillWire : tryPastWire, { ...this.#request, here: true }, options);
+    }
+    try {
+      return { faults: [], run: await (await this.#createRunner(rule, fills ? undefined : info, range)).run() };
+    } finally {
+      for (const joins of this.#joins) joins.close();
+    }
+  }
+
+  async #createRunner(
+    rule: CompiledRule,
+    info: RuleInfo | undefined,
+    range: { fromMs: number; toMs: number },
+  ): Promise<PastRunner> {
+    const { scope, devices, deadlineMs = defaultDeadlineMs } = this.#request;
+    const stored = info && (await this.#compile(info.text, false));
+    if (stored?.kind === 'faulty') this.#notes.push('the stored rule cannot run here, so nothing is compared');
+    const [storedRule] = stored?.kind === 'rules' ? stored.rules : [];
+    if (rule.total !== undefined && (devices !== undefined || scope?.every((one) => toOwnName(one) !== '*') === true)) {
+      // Totals over some of the devices would replace the stored totals over all devices.
+      if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
+      this.#notes.push('the totals have only the chosen devices, or those of your account');
+    }
+    await this.#noteArrivalTime(rule);
+    return new PastRunner({
+      ...this.#service,
+      ...range,
+      scope,
+      devices,
+      deadlineMs,
+      tenant: this.#tenant,
+      clock: this.#clock,
+      edited: await this.#open(rule),
+      stored: storedRule && (await this.#open(storedRule)),
+      bytesMax: this.#bytesMax,
+      notes: this.#notes,
+    });
+  }
+
+  async #noteArrivalTime(rule: CompiledRule): Promise<void> {
+    const { node } = this.#service;
+    const products = await withYaml(node.parts.clock, rule.text, async () => listArrivalProducts(rule.text));
+    const warning = findArrivalWarning(products, listTimedProducts(node, this.#tenant));
+    if (warning !== undefined) this.#notes.push(warning);
+  }
+
+  #choose(rules: readonly CompiledRule[]): CompiledRule {
+    const { rule: requestedName } = this.#request;
+    const [rule, second] = rules.filter(({ name }) => requestedName === undefined || toOwnName(name) === requestedName);
+    if (rule === undefined || second !== undefined) {
+      const names = rules.map(({ name }) => toOwnName(name)).join(', ');
+      throw new ClusterError('invalid-options', `rule: name one of the rules of the text, which has ${names}`);
+    }
+    if (this.#service.fills && (rule.mayWait || rule.plan.alarm !== undefined)) {
+      const what = 'an alarm, or a step that waits or is that of a program';
+      throw new ClusterError(
+        'invalid-options',
+        `a rule that fills the past only publishes readings; this one has ${what}`,
+      );
+    }
+    if (this.#service.fills && rule.total?.maxAgeMs === Infinity) {
+      // The running rule counts a silent device forever. The replay cannot, and would overwrite correct totals.
+      throw new ClusterError(
+        'invalid-options',
+        'a total needs maxAge to fill the past, because the run cannot know older values',
+      );
+    }
+    return rule;
+  }
+
+  /**
+   * Compiles the edited or the stored rule. Expressions get a hard step limit, because a run cannot yield while it
+   * processes one event.
+   */
+  #compile(given: string, isEdited: boolean): Promise<CompileResult> {
+    const { node, served, withSources } = this.#service;
+    return withSources(given, async (sources) => {
+      if (isEdited) this.#tenant ??= findNamedTenant(sources[0]?.text ?? '', this.#request.rule);
+      const tenant = this.#tenant;
+      const warnings: string[] = [];
+      const { findModel, steps = {}, expressionStepsMax = warnedSteps } = served.language;
+      const language: RuleLanguage = {
+        ...served.language,
+        tenant,
+        expressionStepsMax,
+        steps: Object.fromEntries(
+          Object.entries(withoutEffects(steps, () => undefined)).map(([name, step]) => [name, toPassThrough(step)]),
+        ),
+        findModel: isEdited ? (product) => findModel?.(toClusterName(tenant, product)) : undefined,
+      };
+      const limits =
+        tenant === undefined
+          ? {}
+          : { reach: { allowsServer: () => true }, warn: (warning: string) => void warnings.push(warning) };
+      const compiling = compileRulesInSlices(
+        sources.map((one) => ({ ...one, ...(isEdited && limits) })),
+        this.#clock,
+        language,
+      );
+      const result = await finishWithPauses(compiling, createYield(node.parts.clock));
+      if (warnings.length > 0) {
+        throw new ClusterError('invalid-options', `a tenant cannot use this: ${warnings.join('; ')}`);
+      }
+      return result;
+    });
+  }
+
+  async #open(rule: CompiledRule): Promise<OpenRule> {
+    const { node, served } = this.#service;
+    const { codec } = createLocalHost(node.parts);
+    const joins = new RuleJoins(new LatestValues(codec, undefined, 4 * this.#bytesMax));
+    this.#joins.push(joins);
+    const openMap = async (name: string) => {
+      if (this.#tenant === undefined) return hostOf(node).api(shared).map(name).local();
+      throw new ClusterError('invalid-options', 'a tenant cannot use this: with: it has no shared maps');
+    };
+    const openTable = (table: string, _file: string, _onChange: unknown, keyName?: string) => {
+      this.#notes.push(`the table ${table} is that of the running rule`);
+      return served.openTable(table, [rule.name], keyName, (name) => findTenant(name) === this.#tenant);
+    };
+    for (const plan of rule.joins) await joins.open(plan, { codec, openMap, openTable }, rule.file, () => undefined);
+    return { rule, joins, findModel: served.language.findModel };
+  }
+}
+
+const passThrough: RuleNode = { kind: 'filter', handle: (message, output) => output(message) };
+
+/**
+ * Replaces a filter step with one that passes every message. A program's own filter may have side effects, which must
+ * not run for each stored report.
+ */
+function toPassThrough(step: RuleStep): RuleStep {
+  if (step.role !== 'filter') return step;
+  return {
+    role: 'filter',
+    ...withoutUndefined({ default: step.default }),
+    read: (field) => step.read(field),
+    compile: () => passThrough,
+  };
+}
+
+/** Returns the `tenant` field of the rule's document, with which the operator assigns a rule to a tenant. */
+function findNamedTenant(source: string, name: string | undefined): string | undefined {
+  const fieldsOf = Array.from(
+    parseYaml(source),
+    ({ tree }) =>
+      (field: string) =>
+        textOf(findChild(tree.contents, field)),
+  );
+  const found = fieldsOf.find(
+    (of) => /^(?:rule)?$/i.test(of('kind')) && of('name') === (name ?? of('name')) && of('name') !== '',
+  );
+  return found?.('tenant') === '' ? undefined : found?.('tenant');
+}

@@ -1,0 +1,96 @@
+import { limitPatterns } from '../../cluster/access/pattern-size.js';
+import { isRecord } from '../../config/field-errors.js';
+import { toCamelCase } from '../../config/similar-names.js';
+import { ClusterError, readField } from '../../base/errors.js';
+import { parsePattern } from '../../base/topic.js';
+import type { PermissionHolder } from '../../host/operations/operation-request.js';
+import type { Take } from './options.js';
+
+/** For each kind of work: its permission (`right`), its required fields and its optional fields. */
+const kinds = [
+  { right: 'work', needed: ['job'], others: ['options', 'limit', 'waitMs'] },
+  { right: 'consume', needed: ['stream', 'consumer'], others: ['options', 'limit', 'waitMs'] },
+  { right: 'provide', needed: ['service', 'version', 'methods'], others: ['oneWay'] },
+  { right: 'join', needed: ['group', 'topics'], others: ['strategy'] },
+] as const;
+
+/** The name of a job, `stream/consumer`, service or group, with the permission (`right`) that it requires. */
+export interface WorkName {
+  readonly right: (typeof kinds)[number]['right'];
+  readonly name: string;
+}
+
+/** The contents of a task id. With them, any console can check the permission and find the node. */
+export interface WorkId extends WorkName {
+  readonly node: string;
+  readonly epoch: number;
+  readonly worker: number;
+}
+
+/** Builds the id of a task. Task 0 identifies the worker itself. */
+export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number): string {
+  return [node, epoch, worker, task, right, name].join('/');
+}
+
+/** Parses the id of a task. Throws `invalid-value`. */
+export function readWorkId(id: string): WorkId {
+  const [, node, epoch, worker, word, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
+  const right = kinds.find((kind) => kind.right === word)?.right;
+  if (node === undefined || right === undefined || name === undefined) {
+    throw new ClusterError('invalid-value', `${JSON.stringify(id)} is not the id of a task`, { ran: false });
+  }
+  return { node, epoch: Number(epoch), worker: Number(worker), right, name };
+}
+
+/** Throws `invalid-options` unless the request names exactly one source of work. */
+export function toWorkName(take: Take): WorkName {
+  const kind = kinds.find(({ needed }) => take[needed[0]] !== undefined);
+  if (kind === undefined) throw new ClusterError('invalid-options', 'give job, stream, service or group');
+  const { right, needed, others } = kind;
+  const missing = needed.find((field) => take[field] === undefined);
+  if (missing !== undefined) throw new ClusterError('invalid-options', `${needed[0]} needs ${missing}`);
+  const known = new Set<string>([...needed, ...others, 'concurrency', 'leaseMs']);
+  const extra = Object.keys(take).find((field) => !known.has(field) && readField(take, field) !== undefined);
+  if (extra !== undefined) throw new ClusterError('invalid-options', `${needed[0]} cannot be combined with ${extra}`);
+  return { right, name: right === 'consume' ? `${take.stream}/${take.consumer}` : (take[needed[0]] ?? '') };
+}
+
+/** Throws `unauthorized` unless the caller may take this work. */
+export function requireWork(take: Take, caller: PermissionHolder): void {
+  const { right, name } = toWorkName(take);
+  caller.require(right, name);
+  const { options = {}, topics = [] } = take;
+  if (!isRecord(options) || 'concurrency' in options) {
+    throw new ClusterError('invalid-options', 'give an object as options, and concurrency beside it');
+  }
+  for (const [spelling, value] of Object.entries(options)) {
+    const option = toCamelCase(spelling);
+    if (isKeep(option)) caller.require('manage', 'registry');
+    if (option === 'deadLetter') caller.require('append', String(value));
+    if (option === 'at') caller.require('start', name);
+  }
+  limitPatterns(topics);
+  // A member takes events away from the other members of its group, so it must be allowed to read all of them.
+  for (const { text } of topics.flatMap((pattern) => parsePattern(pattern))) {
+    if (caller.allows('subscribe', toSampleTopic(text))) continue;
+    throw new ClusterError('unauthorized', `${caller.name} needs the permission subscribe for all of ${text}`, {
+      ran: false,
+    });
+  }
+}
+
+/**
+ * Converts a normalized pattern to a sample topic. A permission matches the sample only if it has wildcards wherever
+ * the pattern has them.
+ */
+export function toSampleTopic(pattern: string): string {
+  return pattern.replaceAll('**', '%/%').replaceAll('*', '%');
+}
+
+/**
+ * True for the job option `keep`. The shortest `keep` of all definitions applies, so this option can erase the ids and
+ * results of the whole job.
+ */
+export function isKeep(option: string): boolean {
+  return /^keep(?:Ms)?$/.test(toCamelCase(option));
+}

@@ -1,0 +1,13 @@
+import { call } from '../cluster/rpc/contract.js';
+import type { Notice, RaisedConcern } from './node-health.js';
+import { defineWire, idempotent } from './operations/wire.js';
+
+/** Returns the warnings of a node, even without a registry. Earlier releases do not have this method. */
+export const warningsWire = defineWire(
+  { name: 'scalebus.operations', version: '1.0.0' },
+  'concerns',
+  call<void, readonly RaisedConcern[]>(idempotent),
+);
+
+/** Returns the notices of a node. */
+export const noticesWire = defineWire(warningsWire.service, 'notices', call<void, readonly Notice[]>(idempotent));

@@ -1,0 +1,144 @@
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
+import { packageVersion } from '../../base/version.js';
+import type { Files } from './files.js';
+import {
+  type DirectoryManifest,
+  manifestFileNames,
+  encodeManifest,
+  parseManifest,
+} from './machine/directory-manifest.js';
+import { readWindow } from './read-window.js';
+
+/** Version of the data directory's layout. The logs in it have their own format versions. */
+export const directoryFormat = 1;
+
+/** The node that opens the directory. */
+interface Opener {
+  readonly logger: Logger;
+  readonly nodeName?: string;
+}
+
+/** The result of reading one of the `manifestFileNames`: its manifest, or the error. */
+type ManifestFile =
+  | { readonly sign: DirectoryManifest; readonly text: string }
+  | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
+
+const [mainFile] = manifestFileNames;
+
+/**
+ * Checks the manifest of a data directory. Rejects a directory in a newer format, writes the manifest of a new
+ * directory, and repairs a corrupt one. Resolves with true if the directory is new.
+ */
+export async function checkManifest(files: Files, opener: Opener): Promise<boolean> {
+  const manifestFiles = await readAll(files);
+  const own = { format: directoryFormat, writtenBy: packageVersion, node: opener.nodeName };
+  const found = [...manifestFiles.values()].find(({ sign }) => sign !== undefined)?.sign;
+  const isNew = found === undefined && !manifestFiles.has(mainFile);
+  if (isNew) {
+    await write(files, mainFile, encodeManifest(own));
+    manifestFiles.set(mainFile, { sign: own, text: encodeManifest(own) });
+  }
+  // Create `logs` on every start: a power failure during the first start can preserve the manifest but lose this
+  // directory.
+  await files.makeFolder('logs');
+  // Sync the root, because logs sync only their own directories, and the process that created `logs` may have died
+  // before syncing it.
+  await files.syncFolder('');
+  if (found !== undefined) checkFormat(found);
+  const main = manifestFiles.get(mainFile);
+  if (main !== undefined && main.sign === undefined) await reportCorruption(files, main.cause, found, opener.logger);
+  await updateManifest(files, manifestFiles, found ?? own, opener);
+  return isNew;
+}
+
+/** Updates both manifest files with the name of this node. */
+async function updateManifest(
+  files: Files,
+  manifestFiles: ReadonlyMap<string, ManifestFile>,
+  manifest: DirectoryManifest,
+  opener: Opener,
+): Promise<void> {
+  const { logger, nodeName: node = manifest.node } = opener;
+  if (manifest.node !== undefined && node !== manifest.node) {
+    const text =
+      'this data directory was last used under another name: strict data identifies replicas by name, so check whether scalebus status asks for the old names';
+    logger.warn(text, { oldName: manifest.node });
+  }
+  const text = encodeManifest({ ...manifest, node });
+  const outdated = manifestFileNames.filter((name) => manifestFiles.get(name)?.text !== text);
+  try {
+    for (const name of outdated) await write(files, name, text);
+    if (outdated.length > 0) await files.syncFolder('');
+  } catch (cause) {
+    // Only warn: a node must be able to start on a full disk, so that it can delete data.
+    logger.warn('the data directory could not note the name of this node: give the name at the next start', { cause });
+  }
+}
+
+function checkFormat({ format, writtenBy }: DirectoryManifest): void {
+  if (format <= directoryFormat) return;
+  const text = `the data directory has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
+  throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
+}
+
+/**
+ * Logs that the main manifest is corrupt. Throws unless the backup manifest or the state log proves that the directory
+ * is ours, because the file might belong to the user.
+ */
+async function reportCorruption(
+  files: Files,
+  cause: unknown,
+  backup: DirectoryManifest | undefined,
+  logger: Logger,
+): Promise<void> {
+  if (backup !== undefined) {
+    logger.error(`${mainFile} in the data directory was damaged, and is repaired from its copy: check the disk`, {
+      cause,
+    });
+    return;
+  }
+  if (!(await files.list('logs')).some(({ name }) => name === '%24state')) {
+    const text = `${mainFile} in the data directory cannot be read; delete it if the directory is yours`;
+    throw new ClusterError('damaged', text, { cause });
+  }
+  const text = `${mainFile} in the data directory was damaged, and is written again: check the disk, and that this node has its old name`;
+  logger.error(text, { cause });
+}
+
+async function readAll(files: Files): Promise<Map<string, ManifestFile>> {
+  const names = new Set((await files.list('')).map(({ name }) => name));
+  const manifestFiles = new Map<string, ManifestFile>();
+  for (const name of manifestFileNames) if (names.has(name)) manifestFiles.set(name, await read(files, name));
+  return manifestFiles;
+}
+
+async function read(files: Files, name: string): Promise<ManifestFile> {
+  const file = await files.open(name, 'read');
+  try {
+    const text = bytesToText(await readWindow(file, 0, 4096));
+    return { sign: parseManifest(text), text };
+  } catch (cause) {
+    return { cause };
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * Writes a file atomically, through a temporary file. A power failure leaves either the old manifest or the complete
+ * new one.
+ */
+async function write(files: Files, name: string, text: string): Promise<void> {
+  const tempName = `${name}.new`;
+  await files.remove(tempName);
+  const file = await files.open(tempName, 'create');
+  try {
+    await file.write([textToBytes(text)], 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await files.rename(tempName, name);
+}

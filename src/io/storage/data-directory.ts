@@ -1,0 +1,159 @@
+import type { Clock } from '../../base/clock.js';
+import type { Logger } from '../../base/logger.js';
+import { createSerializer } from '../../base/time/serializer.js';
+import { manifestFileNames } from './machine/directory-manifest.js';
+import type { Checksum } from './machine/layout.js';
+import { bytesToHex } from './machine/log-id.js';
+import { TargetPool } from './machine/target-pool.js';
+import type { DiskSpace, Files } from './files.js';
+import type { Metrics } from '../metrics/api.js';
+import type { Secrets } from '../../base/secrets.js';
+import { checkManifest } from './check-manifest.js';
+import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.js';
+import { LogScrubber } from './log-scrubber.js';
+import { LogStore } from './log-store.js';
+import { LengthMark, readLengthMark } from './state/length-mark.js';
+import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
+import { type DirectoryPause, SnapshotFiles } from './snapshot-files.js';
+import { StorageMetrics } from './storage-metrics.js';
+import { SyncGate } from './sync-gate.js';
+
+export interface DataDirectoryDeps {
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly secrets: Pick<Secrets, 'randomBytes'>;
+  readonly checksum: Checksum;
+  /** Name of the node that opens the directory. It is stored in the manifest. */
+  readonly nodeName?: string;
+}
+
+/** An open data directory. */
+export interface DataDirectory {
+  readonly logs: LogStore;
+  readonly state: LogStateStore;
+  /** Describes what was found missing from the state store when it was opened, if anything. */
+  readonly loss: string | undefined;
+  /** Disk space as of the last poll, a few seconds ago. */
+  readonly lastSpace: () => DiskSpace;
+  /** True if no node has opened the directory before. */
+  readonly isNew: boolean;
+  /** Pauses all writes, for a backup. */
+  readonly pause: () => DirectoryPause;
+  readonly isLow: () => boolean;
+  readonly readHeadroom: () => Promise<DiskHeadroom>;
+  readonly readSpeed: () => DiskSpeed;
+  /** Flushes everything and releases the directory's lock. */
+  close(): Promise<void>;
+}
+
+/**
+ * Locks and opens a data directory, creating it if needed. Rejects with `in-use`, `incompatible`, `disk-full` or
+ * `disk-failed`.
+ */
+export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataDirectory> {
+  const files = new SnapshotFiles(parts.files);
+  const { unlock, renewFolder } = await lockDirectory(files, parts);
+  try {
+    const isNew = await checkManifest(files, parts);
+    const metrics = new StorageMetrics(parts.metrics);
+    const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
+    await disk.poll();
+    const logs = new LogStore({
+      ...parts,
+      files,
+      metrics,
+      disk,
+      pool: new TargetPool(),
+      gate: new SyncGate(),
+      newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
+    });
+    const { state, mark, check } = await openState(logs, { ...parts, files }, renewFolder);
+    const close = (): Promise<void> => {
+      check.stop();
+      return mark.stop().then(() => closeDirectory(logs, state, unlock));
+    };
+    const watched = { readHeadroom: () => disk.readHeadroom(), readSpeed: () => disk.speed };
+    return {
+      logs,
+      state,
+      loss: state.loss,
+      pause: () => files.pause(),
+      ...watched,
+      lastSpace: () => disk.space,
+      isNew,
+      isLow: () => disk.level !== 'free',
+      close,
+    };
+  } catch (error) {
+    await unlock();
+    throw error;
+  }
+}
+
+/**
+ * Locks the directory. The returned `renewFolder` locks it again and rewrites its manifest if someone has emptied it.
+ */
+async function lockDirectory(
+  files: Files,
+  parts: DataDirectoryDeps,
+): Promise<Record<'unlock' | 'renewFolder', () => Promise<void>>> {
+  const serialize = createSerializer();
+  let release: (() => Promise<void>) | undefined = await files.lock();
+  let isUnlocked = false;
+  const renew = async (): Promise<void> => {
+    if (isUnlocked || (await files.list('')).some(({ name }) => name === manifestFileNames[0])) return;
+    await release?.();
+    release = undefined;
+    release = await files.lock();
+    await checkManifest(files, parts);
+  };
+  const unlock = async (): Promise<void> => {
+    isUnlocked = true;
+    await release?.();
+  };
+  return { unlock: () => serialize(unlock), renewFolder: () => serialize(renew) };
+}
+
+async function openState(
+  logs: LogStore,
+  { files, clock, logger }: DataDirectoryDeps,
+  restoreDirectory: () => Promise<void>,
+): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogScrubber }> {
+  try {
+    const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
+    const reached = await readLengthMark(files);
+    const state = await LogStateStore.open(log, logger, reached);
+    const mark = new LengthMark({ files, clock, logger, log, state }, reached);
+    if (state.loss !== undefined) {
+      logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
+      await mark.mark();
+    }
+    const check = new LogScrubber({
+      clock,
+      logger,
+      log,
+      subject: 'the stored state of this node',
+      rewrite: () => state.rewrite(),
+      isKnown: (gap) => state.hasLost(gap),
+      restoreDirectory,
+    });
+    return { state, mark, check };
+  } catch (error) {
+    await logs.close();
+    throw error;
+  }
+}
+
+async function closeDirectory(logs: LogStore, state: LogStateStore, unlock: () => Promise<void>): Promise<void> {
+  // Run every step, even if an earlier one fails.
+  const results = [await settled(state.close()), await settled(logs.close()), await settled(unlock())];
+  const failed = results.find(({ status }) => status === 'rejected');
+  if (failed?.status === 'rejected') throw failed.reason;
+}
+
+async function settled(step: Promise<void>): Promise<PromiseSettledResult<void>> {
+  const [result] = await Promise.allSettled([step]);
+  return result;
+}

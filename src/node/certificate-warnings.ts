@@ -1,0 +1,45 @@
+import type { ClusterParts } from '../host/cluster-parts.js';
+import type { NodeHealth } from '../host/node-health.js';
+
+const remedy =
+  'give it a valid certificate for its name from an authority in tls.ca, or stop it; until then brokers that start wait for it, and a backup fails';
+
+/**
+ * Raises a warning for each member whose certificate this node rejects, until that member has a link, leaves or fails.
+ */
+export function raiseCertificateWarnings(
+  { links, membership }: Pick<ClusterParts, 'links' | 'membership'>,
+  health: Pick<NodeHealth, 'raise'>,
+): void {
+  const open = new Map<string, () => void>();
+  const clear = (name: string): void => {
+    open.get(name)?.();
+    open.delete(name);
+  };
+  links.faults.reports.add(({ fault, node, fields }) => {
+    if (fault !== 'tls-failed' && fault !== 'wrong-certificate') return;
+    const status = membership.findMember(node)?.status;
+    if ((status !== 'alive' && status !== 'suspect') || links.findLink(node) !== undefined) return;
+    const cause =
+      fault === 'tls-failed'
+        ? `its TLS handshake fails with ${String(fields['reason'])}`
+        : 'its TLS certificate does not contain its name';
+    const message = `${node} is a member but has no link, because ${cause}`;
+    open.set(
+      node,
+      health.raise({
+        check: 'link',
+        kind: 'at-risk',
+        subject: `link from ${links.self.name} to ${node}`,
+        message,
+        remedy,
+      }),
+    );
+  });
+  links.listen(({ kind, link }) => {
+    if (kind === 'up' && link.peer.role === 'peer') clear(link.peer.name);
+  });
+  membership.listen(({ kind, member }) => {
+    if (kind === 'left' || kind === 'failed') clear(member.name);
+  });
+}

@@ -1,0 +1,207 @@
+import type { NodeHealth } from '../../host/node-health.js';
+import type { RoleInfo } from './api.js';
+import { claimsPath } from './claim-json.js';
+import type { RoleContext } from './machine/role-context.js';
+
+/**
+ * Raises and clears the health warnings of one role: keys that are unavailable, data at risk, and discarded changes.
+ */
+export class RoleHealth {
+  readonly #role: string;
+  readonly #subject: string;
+  readonly #health: Pick<NodeHealth, 'raise'>;
+  #dropped = 0;
+  #areStopped = false;
+  #aloneSince: number | undefined;
+  #clearStopped: (() => void) | undefined;
+  #clearDisk: (() => void) | undefined;
+  #clearOneDisk: (() => void) | undefined;
+  #clearVersions: (() => void) | undefined;
+
+  constructor(role: string, health: Pick<NodeHealth, 'raise'>) {
+    this.#role = role;
+    this.#subject = `keys of ${role}`;
+    this.#health = health;
+  }
+
+  /** Reports that a merge discarded one side of a record. */
+  dropped(): void {
+    this.#dropped += 1;
+    this.#health.raise({
+      kind: 'lost',
+      subject: this.#subject,
+      message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#dropped}.`,
+      remedy:
+        'Check these records. To prevent it, give objects a `merge` function, or make the keys strict, as the node option `copies` does.',
+    });
+  }
+
+  /** Notes that no present node has the records of a strict slot. The next `check` raises the warning. */
+  stopped(): void {
+    this.#areStopped = true;
+  }
+
+  /**
+   * Reports that a strict slot continues without replicas that are declared lost, and that may have had more changes.
+   */
+  gaveUp(nodes: readonly string[]): void {
+    this.#health.raise({
+      kind: 'lost',
+      subject: `last changes of ${this.#role}`,
+      message: `Node ${nodes.join(' and ')} is declared lost. If the other replicas were restored, the changes since their backups are given up.`,
+      remedy: 'Check these keys if you have restored a data directory. A restart of this node clears this notice.',
+    });
+  }
+
+  /** The number of unavailable strict slots, and the nodes that they are waiting for. */
+  findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
+    if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
+    const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
+    const nodes = unowned.flatMap(({ index, awaited }) =>
+      ledger.knows(index) ? (awaited ?? ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
+    );
+    return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
+  }
+
+  /** Updates the warnings about unavailable slots and a missing second node. Called regularly. */
+  check(context: RoleContext): void {
+    const { ranking, settings, self, now, outsidersAhead } = context;
+    const { slots, nodes } = this.findWaiting(context);
+    this.#areStopped = slots > 0;
+    this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
+    const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
+    this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
+    for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
+    if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
+    else if (isAlone && !settings.confirmAlone) {
+      this.#raiseStopped(
+        'Changes wait, because no second node can keep a replica.',
+        'Start another node that defines the same, or give this definition `copies: 1`.',
+      );
+    } else {
+      this.#clearStopped?.();
+      this.#clearStopped = undefined;
+    }
+  }
+
+  /** Reports that this node served keys while the role was strict on other nodes, which discard its changes. */
+  overruled(): void {
+    this.#health.raise({
+      kind: 'lost',
+      subject: this.#subject,
+      message:
+        'This node served keys while it was apart from nodes on which they are strict. What it changed in that time may be dropped.',
+      remedy: 'Check these records, and give all nodes the same `strict` and `copies`.',
+    });
+  }
+
+  /** Raises or clears the warning that this node's disk fails to store anything. */
+  setDiskFailing(isFailing: boolean): void {
+    if (isFailing) {
+      this.#clearDisk ??= this.#health.raise({
+        kind: 'at-risk',
+        subject: this.#subject,
+        message:
+          'The disk of this node stores nothing. Other nodes take its keys; if too few have free space, changes wait.',
+        remedy:
+          'Free space on the disk, and the node takes part again by itself. If the disk has failed, repair it and restart the node.',
+      });
+      return;
+    }
+    this.#clearDisk?.();
+    this.#clearDisk = undefined;
+  }
+
+  /**
+   * Warns about nodes that define the role differently (`RoleView.mismatched`), and about claims that this release cannot
+   * read (`RegistryLedger.unreadable`). Called regularly.
+   */
+  checkVersions(mismatched: readonly string[], [unreadable]: readonly string[]): void {
+    const raise = (message: string, remedy: string): void => {
+      this.#clearVersions = this.#health.raise({
+        kind: 'stopped',
+        subject: `definition of ${this.#role}`,
+        message,
+        remedy,
+      });
+    };
+    if (mismatched.length > 0) {
+      raise(
+        `Node ${mismatched.join(' and ')} defines other \`slots\` or \`strict\` than this node, so keys cannot move between them.`,
+        'Stop the nodes with the wrong definition.',
+      );
+    } else if (unreadable !== undefined) {
+      raise(
+        `This node cannot read ${unreadable} in the registry, so it cannot serve the keys of that slot.`,
+        'Update this node if a later release has written it. Otherwise restore its value.',
+      );
+    } else this.#clearVersions?.();
+  }
+
+  /** Clears the warnings when this node leaves the role. Warnings about lost data remain. */
+  end(): void {
+    this.#clearStopped?.();
+    this.#clearDisk?.();
+    this.#clearOneDisk?.();
+    this.#clearVersions?.();
+  }
+
+  /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
+  #setOneDisk(hasOneDisk: boolean): void {
+    if (hasOneDisk) {
+      this.#clearOneDisk ??= this.#health.raise({
+        kind: 'at-risk',
+        subject: this.#subject,
+        message: 'No second node keeps a replica, so what this node confirms is lost with its disk.',
+        remedy: 'Start another node that defines the same.',
+      });
+      return;
+    }
+    this.#clearOneDisk?.();
+    this.#clearOneDisk = undefined;
+  }
+
+  #raiseWaiting(context: RoleContext, { slots, nodes }: RoleInfo['waiting']): void {
+    const ahead = nodes.filter((node) => context.outsidersAhead.has(node));
+    const awaited = nodes.filter((node) => context.slots.some((slot) => slot.awaited?.includes(node) === true));
+    if (ahead.length > 0) {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${ahead.join(' and ')} may have newer records.`,
+        this.#describeJoining(ahead),
+      );
+    } else if (awaited.length > 0) {
+      const running = context.outsiders?.endsOf(0, context.now);
+      const away = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because their replicas have restarted, and node ${awaited.join(' and ')} may have newer records.`,
+        away.length > 0 ? describeStarting(away) : this.#describeJoining(awaited),
+      );
+    } else {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
+        describeStarting(nodes),
+      );
+    }
+  }
+
+  #describeJoining(nodes: readonly string[]): string {
+    return (
+      `Let ${nodes.join(' and ')} define these keys again. To discard what only these nodes have, run ` +
+      `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${nodes.join()}\`.`
+    );
+  }
+
+  #raiseStopped(message: string, remedy: string): void {
+    this.#clearStopped = this.#health.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
+  }
+}
+
+function describeStarting(nodes: readonly string[]): string {
+  return (
+    `Start ${nodes.join(', ')} with these names and their data directories. If you have renamed them, restart them with the old names. ` +
+    'Only if the directories are lost for good, run `scalebus lose NAME` for each node. This discards the changes that only these nodes had.'
+  );
+}
+
+/** How long this node must be the only one of the role before that causes a warning. */
+const aloneMs = 10_000;

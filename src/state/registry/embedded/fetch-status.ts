@@ -1,0 +1,80 @@
+import { after, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { decodeResponses, type VoterStatus } from '../machine/responses.js';
+import { encodeQueries } from '../machine/requests.js';
+import type { DialChannel } from './channel.js';
+
+const responseTimeoutMs = 3000;
+const redialMs = 100;
+
+/**
+ * Sends one `status` or `enlist` query to the node at `address`, over a dedicated channel. Resolves with the status, or
+ * with the error if there is none.
+ */
+export function fetchStatus(
+  { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },
+  address: string,
+  type: 'status' | 'enlist' = 'status',
+): Promise<VoterStatus | ClusterError> {
+  return new Promise((resolve) => {
+    let endAttempt: (() => void) | undefined;
+    const finish = (result: VoterStatus | ClusterError): void => {
+      cancel();
+      endAttempt?.();
+      resolve(result);
+    };
+    const cancel = clock.setTimer(after(clock.now(), responseTimeoutMs), () => {
+      finish(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
+    });
+    const attempt = (): void => {
+      const channel = dial(address, {
+        message: (bytes) => {
+          const [response] = decodeResponses(bytes) ?? [];
+          if (response?.type === 'status') finish(response.status);
+          else if (response?.type === 'error') finish(new ClusterError(response.code, response.message));
+        },
+        closed: (error) => {
+          // A node closes incoming channels until it has loaded the registry module, so dial again.
+          if (error === undefined) endAttempt = clock.setTimer(after(clock.now(), redialMs), attempt);
+          else finish(error);
+        },
+      });
+      endAttempt = () => channel.close();
+      channel.send(encodeQueries([{ type, id: 0, subject: '', revision: 0 }]));
+    };
+    attempt();
+  });
+}
+
+/** Repeats `fetchStatus` while it times out, until `timeoutMs` has passed. Any other error is returned immediately. */
+export async function awaitStatus(
+  links: Parameters<typeof fetchStatus>[0],
+  address: string,
+  timeoutMs: number,
+): Promise<VoterStatus | ClusterError> {
+  const { clock } = links;
+  const endAt = after(clock.now(), timeoutMs);
+  for (;;) {
+    const silentAt = after(clock.now(), responseTimeoutMs);
+    const status = await fetchStatus(links, address);
+    if (!(status instanceof ClusterError) || clock.now() < silentAt || clock.now() >= endAt) return status;
+  }
+}
+
+/** Fetches the status of all voters. The voter list is taken from the `known` node with the highest commit index. */
+export async function fetchVoterStatuses(
+  links: Parameters<typeof fetchStatus>[0],
+  known: readonly string[],
+): Promise<ReadonlyMap<string, VoterStatus | ClusterError>> {
+  const responses = new Map<string, VoterStatus | ClusterError>();
+  const fetchOne = async (address: string): Promise<readonly [string, VoterStatus | ClusterError]> => {
+    const response = responses.get(address) ?? (await fetchStatus(links, address));
+    responses.set(address, response);
+    return [address, response];
+  };
+  const statuses = (await Promise.all(known.map(fetchOne))).flatMap(([, one]) =>
+    one instanceof ClusterError ? [] : one,
+  );
+  const [newest] = statuses.toSorted((left, right) => right.index - left.index);
+  return new Map(await Promise.all((newest?.voters ?? known).toSorted().map(fetchOne)));
+}

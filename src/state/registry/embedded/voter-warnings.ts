@@ -1,0 +1,59 @@
+import type { Concern, HealthFinding } from '../../../host/node-health.js';
+import type { Voter } from '../machine/raft/raft-entry.js';
+import { stateLimits } from '../machine/replicated-state.js';
+import type { Reachability } from './voter-peers.js';
+
+const undialableWarning: Omit<Concern, 'subject'> = {
+  kind: 'at-risk',
+  message: 'It votes over a connection that it has opened, but its address does not lead to it. So it cannot lead.',
+  remedy: 'Check DNS and the firewall, and stop no other voter. If it has just moved, wait until DNS has its address.',
+};
+
+/**
+ * Returns one warning for each voter that does not respond at its address. `drain` depends on the format of their
+ * `subject`.
+ */
+export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string) => Reachability): readonly Concern[] {
+  const responding = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
+  const majority = Math.floor(voters.length / 2) + 1;
+  const hasMajority = responding >= majority;
+  return voters.flatMap(({ id, address }): Concern | [] => {
+    const [reach, subject] = [reachOf(id), `voter ${address}`];
+    if (reach !== 'silent') return reach === 'dialed' ? [] : { ...undialableWarning, subject };
+    return {
+      kind: hasMajority ? 'at-risk' : 'stopped',
+      subject,
+      message: `It does not answer. The registry has ${responding} of its ${voters.length} voters, and needs ${majority}.`,
+      remedy: hasMajority
+        ? `Start its node or repair the network, and stop no other voter. If it is gone for good, run \`scalebus registry voters remove ${address}\`, and add another one.`
+        : 'Start its node with its data directory, or repair the network. The registry then resumes automatically.',
+    };
+  });
+}
+
+/**
+ * Reports a difference between the voters in the options and the actual ones. Only too few voters is a risk. After a
+ * voter was replaced or removed, running nodes have the old option until they restart, which is harmless.
+ */
+export function compareVoters(named: readonly string[] | 'self', voters: readonly string[]): readonly HealthFinding[] {
+  if (named === 'self' || named.length === 0) return [];
+  const [configured, actual] = [named, voters].map((list) => list.toSorted().join(', '));
+  if (configured === actual) return [];
+  const about = {
+    subject: 'option registry',
+    message: `It names the voters ${configured}, but the registry has ${actual}.`,
+    remedy: voters.some((one) => named.includes(one))
+      ? 'The option only begins a registry. Add each missing voter with `scalebus registry voters add ADDRESS`, or correct the option and restart the node.'
+      : 'The option only begins a registry. Correct it, or restore a backup with new voters if the cluster has moved.',
+  };
+  return [{ ...about, kind: voters.length < Math.min(named.length, 3) ? 'at-risk' : 'notice' }];
+}
+
+/** Reports when the total size of all keys and values nears or reaches its limit. */
+export function checkRegistrySize(bytes: number): readonly HealthFinding[] {
+  const percent = Math.floor((100 * bytes) / stateLimits.bytesMax);
+  if (percent < 80) return [];
+  const about = { subject: 'size of the registry', remedy: 'Delete keys, resources or runs of jobs.' };
+  if (percent < 100) return [{ ...about, kind: 'notice', message: `It is at ${percent} % of its limit.` }];
+  return [{ ...about, kind: 'stopped', message: 'It has reached its limit, so the registry refuses writes.' }];
+}

@@ -1,0 +1,18 @@
+import type { GuestCommandRuntime } from '../../../host/commands/command.js';
+import { warningsWire } from '../../../host/health-wire.js';
+import { resourceService } from '../api/resource-changes.js';
+import { warningsToLines } from './resource-lines.js';
+
+/**
+ * Prints the warnings of the connected node if the cluster has no registry, because then no node sends a report. This
+ * is not possible through a console.
+ */
+export async function printNodeWarnings(work: GuestCommandRuntime): Promise<void> {
+  if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;
+  const { name } = work.guest.host;
+  const instances = await work.guest.instances(warningsWire.service.name);
+  if (!instances.some(({ node, service }) => node === name && warningsWire.name in service.methods)) return;
+  const warnings = await work.call(warningsWire, undefined);
+  if (warnings.length === 0) return;
+  for (const line of [`${name}:`, ...warningsToLines(warnings)]) work.hint(line);
+}

@@ -1,0 +1,89 @@
+import { ClusterError } from '../../../base/errors.js';
+import { Listeners, type Unlisten } from '../../../base/listeners.js';
+import { replicationOptionOf } from '../../../host/replication-factor.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hasMark, setMark } from '../../../host/join-marks.js';
+import { replicationCapability } from '../../../host/member-traits.js';
+import { healthOf } from '../../../host/node-health.js';
+import { perNode } from '../../../host/host-of.js';
+import { addReadinessCheck } from '../../../host/readiness.js';
+
+const cause = 'has joined a cluster that has the option copies, and can acknowledge reports that nothing stores';
+const remedy = 'give it a data directory and the same value of copies as the other nodes';
+const refusalText = `this node takes no clients, because it ${cause}: ${remedy}, or copies: 1 if it is alone again`;
+
+const refusalOf = perNode('refusal of clients', (host) => ({
+  isRefused: replicationOptionOf(host) === undefined && hasMark(host, 'without-copies'),
+  listeners: new Listeners<string>(),
+}));
+
+/**
+ * Detects a new node that joins a cluster with replication but has no option `copies`, and makes it refuse clients. The
+ * result is persisted, because the other nodes may be offline at its next start. Existing members are exempt, so that
+ * the option can still be turned on or off node by node.
+ */
+export function detectMissingReplication(host: FeatureHost): void {
+  const { links, membership } = host.clusterParts;
+  if (replicationOptionOf(host) !== undefined) {
+    setMark(host, 'without-copies', false);
+    setMark(host, 'alone', false);
+    return;
+  }
+  if (host.storage?.isNew !== true && !hasMark(host, 'alone')) return;
+  const refusal = refusalOf(host);
+  let beforeEpoch = Infinity;
+  const check = (): void => {
+    if (refusal.isRefused) return;
+    if (hasPeerWithReplication(host, beforeEpoch)) {
+      refusal.isRefused = true;
+      setMark(host, 'without-copies', true);
+      if (refusal.listeners.size > 0) host.environment.logger.error(refusalText);
+      refusal.listeners.tell(refusalText);
+    } else if (beforeEpoch === Infinity && links.links().some(({ peer }) => peer.role === 'peer')) {
+      // This node has joined a cluster without replication. From now on, a peer with replication that started after it
+      // is part of a rolling change, and does not count.
+      beforeEpoch = membership.self.epoch;
+      setMark(host, 'alone', false);
+    }
+  };
+  check();
+  host.stopRequested.listen(links.listen(check));
+}
+
+/**
+ * Throws `invalid-options` if this node's acknowledgements would guarantee less than those of the cluster that it has
+ * joined.
+ */
+export function checkMayAcknowledge(node: Pick<HostNode, 'parts'>): void {
+  if (replicationOptionOf(node) !== undefined) return;
+  watchLateJoin(node);
+  if (refusalOf(node).isRefused) throw new ClusterError('invalid-options', refusalText);
+}
+
+/** Calls the listener when `checkMayAcknowledge` starts to throw. A broker or gateway MUST stop then. */
+export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: string) => void): Unlisten {
+  return refusalOf(node).listeners.add(listener);
+}
+
+/**
+ * Registers the health and readiness checks. A node with weaker acknowledgements than its peers fails `status --check`,
+ * unless it has no data directory and so cannot have the option.
+ */
+const watchLateJoin = perNode('late join', (host) => {
+  const refusal = refusalOf(host);
+  const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
+  healthOf(host).addCheck(() => {
+    if (refusal.isRefused) return [{ ...about, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];
+    return hasPeerWithReplication(host) ? [{ ...about, kind: host.storage === undefined ? 'notice' : 'at-risk' }] : [];
+  }, 'replicas');
+  return addReadinessCheck(host.startup, () => (refusal.isRefused ? `option copies: ${remedy}` : undefined));
+});
+
+function hasPeerWithReplication({ clusterParts: { links } }: FeatureHost, beforeEpoch = Infinity): boolean {
+  return links
+    .links()
+    .some(
+      ({ peer }) => peer.role === 'peer' && peer.epoch < beforeEpoch && peer.capabilities.has(replicationCapability),
+    );
+}

@@ -1,0 +1,62 @@
+import type { Concern } from '../../host/node-health.js';
+import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
+import type { StuckDiagnosis } from './sink-queue.js';
+
+const namesMax = 5;
+
+/**
+ * Returns the warning about _awaited_ sinks, which existed in a lost registry and have not been started since. Returns
+ * `undefined` if there are none.
+ */
+export function findAwaitedWarning(sinks: Iterable<SinkEntry>): Concern | undefined {
+  const awaited = [...sinks].filter(({ isAwaited }) => isAwaited === true);
+  const [first] = awaited;
+  if (first === undefined) return undefined;
+  const names = awaited.slice(0, namesMax).map(sinkId).join(', ');
+  const more = awaited.length > namesMax ? ` and ${awaited.length - namesMax} more` : '';
+  return {
+    kind: 'stopped',
+    subject: 'takers of an earlier registry',
+    message: `The registry is new, and these are not back, so reports on their topics are not acknowledged: ${names}${more}.`,
+    remedy: `${toRemedy(first)} To continue without all of them: scalebus registry delete ${awaitedRoot}`,
+  };
+}
+
+/**
+ * Returns the cause and the remedy for a sink that accepts no events. `nodes` are the nodes that run it or store its
+ * data. The remedy never suggests deleting the sink while one of them is a member, unless the sink is awaited.
+ */
+export function explainStuckSink(
+  sink: SinkEntry,
+  nodes: readonly string[],
+  isMember: (node: string) => boolean,
+): StuckDiagnosis {
+  const running = nodes.filter(isMember);
+  if (running.length === 0 || sink.isAwaited === true) {
+    return { cause: 'it is away', remedy: toRemedy(sink), isAway: true, nodes };
+  }
+  const away = nodes.filter((node) => !running.includes(node));
+  const start = away.length === 0 ? '' : ` Start the missing nodes (${away.join(', ')}).`;
+  // A rule responds only when its outputs are stored, so the cause may be downstream.
+  const first =
+    sink.kind === 'rule'
+      ? 'If it writes to a stream or bridge, see whether that one is full. Otherwise check'
+      : 'Check';
+  return {
+    cause: 'it does not answer in time',
+    remedy: `${first} the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then resume automatically.`,
+    isAway: false,
+  };
+}
+
+/** Returns the remedy for a sink whose nodes are offline. */
+function toRemedy(sink: SinkEntry): string {
+  const { kind, name, isAwaited } = sink;
+  const path = entryToPath({ kind, name, isAwaited });
+  if (isAwaited === true) {
+    return `Apply the resources again, or start their programs. To continue without ${sinkId(sink)}, run scalebus registry delete ${path}.`;
+  }
+  return kind === 'stream'
+    ? `Start its node. If that is gone for good, scalebus lose NAME lets another replica take over. Only if no replica is left, remove the stream, or delete its keys at ${path} with scalebus registry delete.`
+    : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
+}

@@ -1,1 +1,0 @@
-export { awaitsStrict } from '../keeping.js';

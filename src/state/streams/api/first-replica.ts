@@ -1,0 +1,1 @@
+export { awaitsStrict } from '../replication-settings.js';

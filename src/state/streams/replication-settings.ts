@@ -1,0 +1,178 @@
+/**
+ * Resolves the replication settings of a stream (`copies` and `strict`) from three sources: the definition that a
+ * program gives, the existing stream, and the node option `copies`.
+ */
+import { ClusterError } from '../../base/errors.js';
+import { optionError } from '../../base/option-checks.js';
+import { withoutUndefined } from '../../base/option-checks.js';
+import type { Partition } from '../../base/partition.js';
+import { findMissingCapability } from '../../host/capabilities.js';
+import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.js';
+import type { StreamDefinition } from './api.js';
+
+/** A stream definition with the internal fields that nodes store. */
+export interface StoredDefinition extends StreamDefinition {
+  /** Set if `copies` and `strict` come from the node option, and are raised with it. */
+  readonly inherited?: true;
+  /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
+  readonly partition?: StoredPartition;
+  /** Accompanies `partitions` until the partitions are created; see `Partition.keyAfter`. */
+  readonly keyAfter?: readonly string[];
+}
+
+/** A partition with the internal fields that nodes store. */
+export interface StoredPartition extends Partition {
+  /**
+   * Set while the whole stream is being removed. The removal covers all partitions whose `createdMs` is not later than
+   * this.
+   */
+  readonly removedMs?: number;
+}
+
+/** Returns the partition that a definition describes, if any. */
+export function partitionOf(definition: StoredDefinition): StoredPartition | undefined {
+  return definition.partition;
+}
+
+/** Another node with a data directory; see `DataNode`. */
+interface OtherNode {
+  readonly name: string;
+  readonly copies: ReplicationOption | undefined;
+  readonly isCurrent: boolean;
+}
+
+/** The sources of the values that a definition omits. */
+interface Defaults {
+  /** The definition of the existing stream, if any. */
+  readonly known?: StoredDefinition | undefined;
+  /** The default replication factor, from the node option `copies`. */
+  readonly usual: ReplicationFactor | undefined;
+}
+
+/** Returns true if `copies` and `strict` come from the node option. */
+export function isInherited(definition: StoredDefinition): boolean {
+  return definition.inherited === true;
+}
+
+/**
+ * Fills in `copies` and `strict`. An omitted field keeps the value of the existing stream. Throws `invalid-options`.
+ */
+export function resolveReplication(given: StoredDefinition, { known, usual }: Defaults): StoredDefinition {
+  const rest = withoutReplication(given);
+  if (!isInherited(given) && (given.copies !== undefined || given.strict !== undefined)) {
+    return checkSync({ ...rest, ...completeExplicit(given, known ?? {}, usual) });
+  }
+  if (known !== undefined) return checkSync({ ...rest, ...replicationOf(known) });
+  return usual === undefined ? rest : inherit(rest, usual);
+}
+
+function completeExplicit(
+  given: StreamDefinition,
+  known: StreamDefinition,
+  defaultReplicas: ReplicationFactor | undefined,
+): StreamDefinition {
+  const strict = given.strict ?? (known.strict === true && given.copies !== 1);
+  const copies = given.copies ?? largest(known.copies, defaultReplicas, strict ? 2 : 1);
+  if (strict) return { copies, strict };
+  // Storing `copies: 1` explicitly prevents the node option from adding replicas.
+  return copies > 1 || defaultReplicas !== undefined || known.copies === 1 ? { copies } : {};
+}
+
+function checkSync(definition: StoredDefinition): StoredDefinition {
+  const { strict, sync } = definition;
+  if (strict !== true || sync === undefined || isInherited(definition)) return definition;
+  throw optionError('sync', "give 'always' for a strict stream", sync);
+}
+
+function largest(...values: readonly (1 | ReplicationFactor | undefined)[]): 1 | ReplicationFactor {
+  return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
+}
+
+/** Returns the definition as a strict stream with the replication factor of the node option. */
+export function inherit(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
+  return { ...withoutReplication(definition), copies, strict: true, inherited: true };
+}
+
+/**
+ * Like `inherit`, but not strict yet. Used while the first follower catches up, because a strict stream would issue no
+ * receipts until then.
+ */
+export function inheritReplicasOnly(definition: StreamDefinition, copies: ReplicationFactor): StoredDefinition {
+  return { ...withoutReplication(definition), copies, inherited: true };
+}
+
+/** Returns true for a result of `inheritReplicasOnly`, which has yet to become strict. */
+export function awaitsStrict(definition: StoredDefinition): boolean {
+  return isInherited(definition) && definition.strict !== true;
+}
+
+/** Returns true if a stream has no explicit replication settings, and weaker ones than the node option gives. */
+export function isBelowDefault(definition: StoredDefinition, defaultReplicas: ReplicationFactor): boolean {
+  if (awaitsStrict(definition)) return true;
+  return definition.copies === undefined || (isInherited(definition) && definition.copies < defaultReplicas);
+}
+
+/** Returns true if both definitions have the same `copies` and `strict`. */
+export function hasSameReplication(left: StreamDefinition, right: StreamDefinition): boolean {
+  return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
+}
+
+/** The definition without `copies` and `strict`. */
+export function withoutReplication(definition: StoredDefinition): StoredDefinition {
+  const { topics, sources, retention, whenFull, sync, partition } = definition;
+  return withoutUndefined({ topics, sources, retention, whenFull, sync, partition });
+}
+
+function replicationOf({ copies, strict, inherited }: StoredDefinition): StoredDefinition {
+  return withoutUndefined({ copies, strict, inherited });
+}
+
+/** Returns the definition in its public form, without internal fields. */
+export function toPublicDefinition(definition: StoredDefinition): StreamDefinition {
+  const { copies, strict } = definition;
+  const { partition, ...rest } = withoutReplication(definition);
+  const { count: partitions, keyLevels } = partition ?? {};
+  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
+}
+
+/**
+ * Returns the definition that a program of an older release would give for this stream. Such a release supports neither
+ * a third replica nor inherited settings.
+ */
+export function toLegacyDefinition(definition: StoredDefinition): StreamDefinition {
+  if (isInherited(definition) || definition.copies === 1) return withoutReplication(definition);
+  return definition.copies === 3 ? { ...definition, copies: 2 } : definition;
+}
+
+/** Returns the effective `sync` setting, which is `always` for a strict stream. */
+export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullable<StreamDefinition['sync']> {
+  return strict === true ? 'always' : sync;
+}
+
+/** Returns the smallest replication factor of these nodes, or `undefined` if one of them does not replicate. */
+export function findCommonReplicationFactor(
+  options: readonly (ReplicationOption | undefined)[],
+): ReplicationFactor | undefined {
+  if (options.length === 0 || options.includes(undefined) || options.includes(1)) return undefined;
+  return options.includes(2) ? 2 : 3;
+}
+
+/**
+ * Returns the default replication factor of a new stream. A node without a data directory passes no `own`, and follows
+ * the other nodes. Returns `undefined` while any of them has an older release, which could not hold such replicas.
+ */
+export function findDefaultReplicationFactor(
+  own: Pick<OtherNode, 'copies'> | undefined,
+  others: readonly OtherNode[],
+): ReplicationFactor | undefined {
+  if (findMissingCapability(others, ({ isCurrent }) => isCurrent).length > 0) return undefined;
+  return findCommonReplicationFactor((own === undefined ? others : [own]).map(({ copies }) => copies));
+}
+
+/** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
+export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
+  const [old] = findMissingCapability(nodes, ({ isCurrent }) => isCurrent);
+  if (old === undefined) return;
+  const text = `copies and strict of stream ${stream} cannot change while node ${old} has an earlier release: update it`;
+  throw new ClusterError('incompatible', text);
+}

@@ -1,0 +1,44 @@
+import { ClusterError } from '../../../base/errors.js';
+import { within } from '../../../base/time/waiting.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { HeldRow } from './held-stream.js';
+
+/** The two sources that can confirm to the leader of a strict stream that it has no successor. */
+export interface Witnesses {
+  /** The followers that the registry lists. Empty while the leader is not sure which those are. */
+  readonly copies: readonly string[];
+  /** Queries the registry for a successor. */
+  readonly isReplaced: () => Promise<boolean>;
+}
+
+const timeoutMs = 5000;
+
+/**
+ * Rejects with `unavailable` if another node may have issued a receipt. A leader that was paused or partitioned does
+ * not notice its successor, and would mistake the end of its own log for the end of the stream. A successor must be a
+ * listed follower and must be recorded in the registry, so a confirmation from either all followers or the registry is
+ * enough.
+ */
+export async function checkLeader(
+  row: HeldRow,
+  { copies, isReplaced }: Witnesses,
+  parts: ReplicationParts,
+): Promise<void> {
+  const { stream, id } = row;
+  const checkFollowers = async (): Promise<boolean> => {
+    const statuses = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
+    const follows = statuses.map((status) => {
+      return status.kind === 'holder' && row.terms.some((term) => term.id === status.terms.at(-1)?.id);
+    });
+    return copies.length > 0 && !follows.includes(false);
+  };
+  const proofs = [checkFollowers(), isReplaced().then((is) => !is)].map(async (isLeader) => {
+    if (!(await isLeader)) throw new ClusterError('conflict', 'another node may have taken over');
+  });
+  try {
+    await within(parts.clock, timeoutMs, Promise.any(proofs));
+  } catch (cause) {
+    const message = `node ${parts.self} may not be the leader of stream ${stream} any more, so it does not know the end: read again`;
+    throw new ClusterError('unavailable', message, { cause });
+  }
+}

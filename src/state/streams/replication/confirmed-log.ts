@@ -1,0 +1,102 @@
+import { invariant } from '../../../base/assert.js';
+import { readField } from '../../../base/errors.js';
+import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
+import type { Confirmations } from './confirmations.js';
+import type { DiskMonitor } from './disk-monitor.js';
+import type { HeldStream } from './held-stream.js';
+import { OwnLog } from './own-log.js';
+import type { Repairs } from './repairs.js';
+
+/**
+ * The log of a replicated stream on its leader. A record counts as stored, and is visible to readers, only when it is
+ * confirmed, because a failover may roll back any other record.
+ */
+export class ConfirmedLog extends OwnLog {
+  /** True once a write has failed with `disk-failed`. A follower should then take over. */
+  hasFailed = false;
+  readonly #diskMonitor: DiskMonitor;
+  readonly #confirmations: Confirmations;
+  readonly #repairs: Repairs;
+  #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
+
+  constructor(held: HeldStream, confirmations: Confirmations, diskMonitor: DiskMonitor) {
+    super(held, diskMonitor);
+    this.#diskMonitor = diskMonitor;
+    this.#repairs = held.repairs;
+    this.#confirmations = confirmations;
+  }
+
+  override get end(): number {
+    return Math.max(this.first, this.#confirmations.next);
+  }
+
+  override stored(durability?: Durability, timing?: WriteTiming): Promise<void> {
+    const local = super.stored(durability === 'synced' ? durability : undefined, timing);
+    if (this.#turn?.local !== local) this.#turn = { local, confirmed: this.#confirm(local) };
+    return this.#turn.confirmed;
+  }
+
+  override read(from: number): LogReader {
+    return new ConfirmedReader(super.read(from), this.#confirmations);
+  }
+
+  /**
+   * Reads with `Repairs.readPatiently`. That may wait for an offline replica, so its delay does not count as a hanging
+   * disk.
+   */
+  readPatiently(from: number): LogReader {
+    return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);
+  }
+
+  async #confirm(local: Promise<void>): Promise<void> {
+    try {
+      await this.#diskMonitor.watch(local);
+    } catch (error) {
+      this.hasFailed ||= readField(error, 'code') === 'disk-failed';
+      throw error;
+    }
+    if (this.#turn?.local === local) this.#turn = undefined;
+    const end = super.end;
+    await this.#confirmations.wait(end, 0);
+    invariant(end <= this.#confirmations.next, 'a receipt only for confirmed records');
+  }
+}
+
+/** Withholds the batches that it has read until they are confirmed. */
+class ConfirmedReader implements LogReader {
+  readonly #reader: LogReader;
+  readonly #confirmations: Confirmations;
+  #held: readonly LogBatch[] = [];
+  #wake: (() => void) | undefined;
+
+  constructor(reader: LogReader, confirmations: Confirmations) {
+    this.#reader = reader;
+    this.#confirmations = confirmations;
+  }
+
+  get position(): number {
+    return this.#held[0]?.first ?? this.#reader.position;
+  }
+
+  async next(maxBytes: number): Promise<readonly LogBatch[]> {
+    const confirmations = this.#confirmations;
+    if (this.#held.length === 0) this.#held = await this.#reader.next(maxBytes);
+    while (this.#held.length > 0 && !confirmations.isEnded) {
+      const confirmed = this.#held.filter(({ next }) => next <= confirmations.next);
+      this.#held = this.#held.slice(confirmed.length);
+      if (confirmed.length > 0) return confirmed;
+      const unlisten = confirmations.changes.add(() => this.#wake?.());
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      unlisten();
+    }
+    return [];
+  }
+
+  close(): void {
+    this.#held = [];
+    this.#reader.close();
+    this.#wake?.();
+  }
+}

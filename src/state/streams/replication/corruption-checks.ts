@@ -1,0 +1,118 @@
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { SequenceRange } from './corruption.js';
+import type { HeldStream } from './held-stream.js';
+
+/** Delay before the first check. A node that has just started has more urgent work for its disk. */
+const firstCheckMs = 60_000;
+/** Interval between two checks of a whole stream. */
+const checkIntervalMs = 6 * 3_600_000;
+/** Bytes checked per step. A node runs one step every 250 ms, so it reads at most 1 MiB per second. */
+const stepBytes = 256 * 1024;
+
+/** Scrubs a stream: reads it slowly, so that corruption is repaired while another replica still has the records. */
+export class BackgroundCheck {
+  readonly #held: HeldStream;
+  readonly #parts: ReplicationParts;
+  #dueMs: number;
+  /** The range that the running check has not read yet. */
+  #remaining: SequenceRange | undefined;
+  #hasFoundCorruption = false;
+
+  constructor(held: HeldStream, parts: ReplicationParts) {
+    this.#held = held;
+    this.#parts = parts;
+    this.#dueMs = parts.clock.now() + firstCheckMs;
+  }
+
+  get isDue(): boolean {
+    return this.#parts.clock.now() >= this.#dueMs;
+  }
+
+  /** Checks the next part. Never rejects. */
+  async step(): Promise<void> {
+    const { clock, logger } = this.#parts;
+    try {
+      const { log, repairs } = this.#held;
+      const remaining = this.#remaining ?? { first: firstRetainedOf(log), next: log.end };
+      const { next, damaged } = await repairs.check(remaining, stepBytes);
+      this.#hasFoundCorruption ||= damaged.length > 0;
+      this.#remaining = next < Math.min(remaining.next, log.end) ? { first: next, next: remaining.next } : undefined;
+      if (this.#remaining !== undefined) return;
+      await repairs.trim();
+      // Check again soon if corruption remains, because an offline replica may return.
+      this.#dueMs = clock.now() + (this.#hasFoundCorruption ? 10 * firstCheckMs : checkIntervalMs);
+      this.#hasFoundCorruption = false;
+    } catch (error) {
+      logger.info('the check of a stream for damage continues later', { stream: this.#held.row.stream, error });
+      this.#dueMs = clock.now() + firstCheckMs;
+    }
+  }
+}
+
+/**
+ * Verifies, before an old replica deletes its files, that the current replicas can read every record that it has. The
+ * check makes them fetch what they cannot read.
+ */
+export class SuccessorCheck {
+  readonly #held: HeldStream;
+  readonly #parts: ReplicationParts;
+  #term: string | undefined;
+  /** For each replica, the sequence before which it is known to have every record. */
+  readonly #checked = new Map<string, number>();
+  /** The last message logged about a replica of an earlier release, so that it is not repeated. */
+  #lastMessage: string | undefined;
+
+  constructor(held: HeldStream, parts: ReplicationParts) {
+    this.#held = held;
+    this.#parts = parts;
+  }
+
+  /** Checks the next part on each replica of a term. Resolves with true when all of them have every record. */
+  async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
+    if (term !== this.#term) this.#checked.clear();
+    this.#term = term;
+    let isDone = true;
+    for (const node of nodes) isDone = (await this.#stepAt(node)) && isDone;
+    return isDone;
+  }
+
+  async #stepAt(node: string): Promise<boolean> {
+    const { log, row } = this.#held;
+    const first = this.#checked.get(node) ?? firstRetainedOf(log);
+    if (first >= log.end) return true;
+    if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
+      this.#logEarlierRelease(node);
+      return false;
+    }
+    const request = { stream: row.stream, id: row.id, first, next: log.end };
+    const { next, damaged } = await this.#parts.peer(node).check(request);
+    for (const range of damaged) if (await this.#hasRecords(range)) return false;
+    this.#checked.set(node, next);
+    return next >= log.end;
+  }
+
+  /**
+   * Logs that a replica of an earlier release cannot check its records, so the files here stay. That is a problem only
+   * if this node has lost files and must rebuild its replica.
+   */
+  #logEarlierRelease(replica: string): void {
+    const { hasMissingFiles, row } = this.#held;
+    const message = hasMissingFiles
+      ? 'a replica of a stream has lost files, and a leader of an earlier release cannot fill it again: update the leader'
+      : 'an old replica of a stream stays until the nodes of the stream are upgraded';
+    if (message !== this.#lastMessage) {
+      this.#parts.logger[hasMissingFiles ? 'warn' : 'info'](message, { stream: row.stream, holder: replica });
+    }
+    this.#lastMessage = message;
+  }
+
+  async #hasRecords({ first, next }: SequenceRange): Promise<boolean> {
+    for (let from: number | undefined = first; from !== undefined;) {
+      const batches = await this.#held.repairs.readOwn({ first: from, next });
+      if (batches.some(({ kind }) => kind === 'records')) return true;
+      from = batches.at(-1)?.next;
+    }
+    return false;
+  }
+}

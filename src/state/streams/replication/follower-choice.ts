@@ -1,0 +1,111 @@
+import type { ErrorCode } from '../../../base/errors.js';
+import { findRendezvous } from '../../../base/rendezvous.js';
+import { spreadOverZones } from '../../../base/zone-spread.js';
+import { replicasOfTerm } from '../machine/term-history.js';
+import type { DataNode } from '../stream-directory.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { HeldStream } from './held-stream.js';
+
+type ChoiceParts = Pick<ReplicationParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
+
+/** Number of recent terms whose replicas are tried first, because they may still have most records. */
+const recentTerms = 3;
+
+/**
+ * Chooses the nodes for the followers of a stream. Each replica gets its own zone and host, if there are enough of
+ * them.
+ */
+export class FollowerChoice {
+  readonly #held: Pick<HeldStream, 'row'>;
+  readonly #parts: ChoiceParts;
+  /**
+   * Nodes that failed as followers, with the error code, oldest failure first. They are retried only after all other
+   * nodes.
+   */
+  readonly #failed = new Map<string, ErrorCode>();
+
+  constructor(held: Pick<HeldStream, 'row'>, parts: ChoiceParts) {
+    this.#held = held;
+    this.#parts = parts;
+  }
+
+  /** True if there is no candidate, or if all candidates have failed, at least one of them with a disk error. */
+  get isExhausted(): boolean {
+    const names = this.candidates().map(({ name }) => name);
+    if (!names.every((name) => this.#failed.has(name))) return false;
+    return names.length === 0 || names.some((name) => this.#failed.get(name)?.startsWith('disk-') === true);
+  }
+
+  /** The nodes that are not leaving, and whose release supports the format of the stream. */
+  candidates(): readonly DataNode[] {
+    const isForAll = this.#held.row.format === 1;
+    return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isForAll));
+  }
+
+  noteFailure(node: string, code: ErrorCode): void {
+    this.#failed.delete(node);
+    this.#failed.set(node, code);
+  }
+
+  noteSuccess(node: string): void {
+    this.#failed.delete(node);
+  }
+
+  /**
+   * Reorders followers by preference. Those that share no zone with a preceding replica come first, then those that at
+   * least share no host.
+   */
+  spread<T extends { readonly name: string }>(followers: readonly T[]): readonly T[] {
+    const { self, hostOf, zoneOf } = this.#parts;
+    const hosts = [self, ...followers.map(({ name }) => name)].map(hostOf);
+    const apart = followers.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
+    return [
+      ...spreadOverZones(apart, zoneOf(self), ({ name }) => zoneOf(name)),
+      ...followers.filter((follower) => !apart.includes(follower)),
+    ];
+  }
+
+  /**
+   * Returns the node for an additional follower, or for one that replaces a follower on a shared host or in a shared
+   * zone.
+   */
+  findNext(active: readonly string[], desiredCount: number): DataNode | undefined {
+    const { self, hostOf, zoneOf } = this.#parts;
+    const all = this.candidates();
+    const staying = active.filter((name) => all.some((node) => node.name === name));
+    const hosts = new Set([self, ...staying].map(hostOf));
+    const zones = new Set([zoneOf(self), ...staying.flatMap((name) => zoneOf(name) ?? [])]);
+    if (hosts.size > desiredCount && zones.size > desiredCount) return undefined;
+    const free = all.filter(({ name }) => !active.includes(name));
+    const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
+    const inNewZone = distant.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
+    if (hosts.size > desiredCount) return this.#findAny(inNewZone);
+    const usable = staying.length < desiredCount ? free : distant;
+    return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
+  }
+
+  /** Returns a candidate among `names`, unless one of `names` is already active. */
+  findAmong(names: readonly string[], active: readonly string[]): DataNode | undefined {
+    if (names.length === 0 || names.some((name) => active.includes(name))) return undefined;
+    return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
+  }
+
+  #findAny(nodes: readonly DataNode[]): DataNode | undefined {
+    const oldest = [...this.#failed.keys()].find((name) => nodes.some((node) => node.name === name));
+    return this.#findUntried(nodes) ?? nodes.find(({ name }) => name === oldest);
+  }
+
+  #findUntried(nodes: readonly DataNode[]): DataNode | undefined {
+    return this.#findBest(nodes.filter(({ name }) => !this.#failed.has(name)));
+  }
+
+  /** Prefers a replica of a recent term, which needs the fewest records. Otherwise chooses by rendezvous hashing. */
+  #findBest(nodes: readonly DataNode[]): DataNode | undefined {
+    const { stream, terms } = this.#held.row;
+    const names = nodes.map(({ name }) => name);
+    const recent = terms.filter(({ copy }) => copy !== undefined).slice(-recentTerms);
+    const partners = recent.toReversed().flatMap(replicasOfTerm);
+    const partner = partners.find((name) => names.includes(name));
+    return nodes[partner === undefined ? findRendezvous(stream, names) : names.indexOf(partner)];
+  }
+}

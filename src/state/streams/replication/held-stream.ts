@@ -1,0 +1,487 @@
+import { invariant } from '../../../base/assert.js';
+import { isFileStream } from '../../../cluster/access/system-names.js';
+import { ClusterError } from '../../../base/errors.js';
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import {
+  type ConfirmedMark,
+  followersOfTerm,
+  reachedTerms,
+  type Term,
+  type TermHistory,
+} from '../machine/term-history.js';
+import { toNextId } from '../machine/removal-history.js';
+import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
+import type { StateChange } from '../../../io/storage/state-store.js';
+import type { StreamDefinition } from '../api.js';
+import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js';
+import { hasSameReplication, toLegacyDefinition } from '../replication-settings.js';
+import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
+import { outranks, type StreamPlace } from '../stream-directory.js';
+import { StreamLeader } from '../stream-leader.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { ReplicationUpdate, HeldRecords, StatusRequest, StreamMetadata } from './replication-peer.js';
+import { keepFileReserve } from './keep-file-reserve.js';
+import { createPlaceholder, type SequenceRange } from './corruption.js';
+import { type Repair, Repairs } from './repairs.js';
+
+/** Free space that is enough to lead a stream of any size again, after records were dropped for a full disk. */
+const regainedBytes = 0x4000_0000;
+
+/** The row that a node stores for each replicated stream. */
+export interface HeldRow extends StreamMetadata {
+  /**
+   * Becomes 2 once the stream uses a feature that earlier releases do not know. Those then get no replica, and refuse
+   * to open the data directory.
+   */
+  readonly format: 1 | 2;
+  /** The random id of this replica. A node that lost its disk comes back with its old name, but as another replica. */
+  readonly holder: string;
+  readonly terms: readonly Term[];
+  /** The ranges that were repaired from other replicas. Set once the log of repairs exists. */
+  readonly repairs?: readonly Repair[];
+  /**
+   * How far the records are known to be confirmed. The leader stores it periodically and after a merge, and replicates
+   * it. A successor without these records has lost them, for example through a restore.
+   */
+  readonly confirmed?: ConfirmedMark;
+  /** Set while a stream that had one replica waits for its first follower to become complete. */
+  readonly isGrowing?: true | undefined;
+  /** The `damageId` of the state store when the consumers and positions here were last known to be intact. */
+  readonly mended?: number | undefined;
+  /**
+   * The graceful-shutdown marker: the last run that ended with an intact disk, and the end of its log. A backup from
+   * before that moment does not have it.
+   */
+  readonly stopped?: { readonly run: string; readonly next: number };
+}
+
+/** Throws `incompatible` for the row of a newer release. */
+export function bytesToHeldRow(stream: string, bytes: Uint8Array): HeldRow {
+  const row: unknown = JSON.parse(bytesToText(bytes));
+  if (isHeldRow(row)) return row;
+  throw new ClusterError(
+    'incompatible',
+    `a newer release wrote stream ${stream} in this data directory: update scalebus`,
+  );
+}
+
+function isHeldRow(row: unknown): row is HeldRow {
+  return typeof row === 'object' && row !== null && 'format' in row && (row.format === 1 || row.format === 2);
+}
+
+/** Returns the fields of a row that must change together with a new definition. */
+export function describeChange(
+  { definition: old, isGrowing }: HeldRow,
+  definition: StreamDefinition,
+): Partial<HeldRow> {
+  if (hasSameReplication(old, definition) && toLegacyDefinition(definition) === definition) return {};
+  const grows = (isGrowing === true || (old.copies ?? 1) === 1) && (definition.copies ?? 1) > 1;
+  return { format: 2, isGrowing: grows ? true : undefined };
+}
+
+/**
+ * The storage of one replicated stream on this node: its log, repairs and row (terms and replica id). `StreamReplica`
+ * owns it in every role, and serializes the calls that change files. A leader appends through `ConfirmedLog`, and a
+ * follower stores updates with `apply`.
+ *
+ * It is either open or closed, and `log` and `repairs` throw while it is closed. Reopening replaces both objects and
+ * ends their readers.
+ *
+ * Invariants:
+ * - A follower stores a term before the records of that term.
+ * - A replica that has lost files gets a new id (`holder`) before it follows again.
+ * - A truncation first removes the repairs of the truncated records.
+ * - To free disk space, a follower deletes only records that its leader has deleted.
+ */
+export class HeldStream {
+  /** Random id of this run of the replica, which lasts from its start to its stop. */
+  readonly run: string;
+  /** Records before this sequence are no longer needed, so followers may delete them; see `ReplicationUpdate.released`. */
+  released = 0;
+  /**
+   * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
+   */
+  hasLostEnd = false;
+  /**
+   * True if this replica has had every confirmed record at some time since its start, and has lost no files since. Its
+   * disk is then neither restored nor truncated.
+   */
+  isProven = false;
+  /** True from a takeover until this node aligns its log with another leader. */
+  wasLeader = false;
+  readonly #parts: ReplicationParts;
+  #row: HeldRow;
+  #log: Log | undefined;
+  #repairs: Repairs | undefined;
+  #hold: LogHold | undefined;
+  /** Appends the batches of updates while this node is a follower. */
+  #writer: StreamLeader | undefined;
+  /** The lowest `Log.missingFrom` seen: where the oldest deleted or replaced file began. It survives a reopening. */
+  #missingFrom: number | undefined;
+  readonly #mayDropAlone: (isFull: boolean) => boolean;
+  /** The leader's oldest sequence, as of its last update. */
+  #leaderFirst = 0;
+  /** The grace period of the leader's log, as of its last update. */
+  #leaderGrace: LogGrace | undefined;
+  /** The argument of the last `keepFrom`. It survives a reopening. */
+  #retainedFrom = 0;
+  /** True from dropping records for a full disk until `checkSpace` succeeds. */
+  #hasDropped = false;
+
+  /** `mayDropAlone` decides whether a nearly full disk may drop records that no other leader has deleted. */
+  constructor(row: HeldRow, parts: ReplicationParts, mayDropAlone: (isFull: boolean) => boolean) {
+    this.run = parts.newId();
+    this.#row = row;
+    this.#parts = parts;
+    this.#mayDropAlone = mayDropAlone;
+  }
+
+  get row(): HeldRow {
+    return this.#row;
+  }
+
+  /** The open log. Throws `unavailable` while the stream is closed. */
+  get log(): Log {
+    if (this.#log !== undefined) return this.#log;
+    throw this.#closedError();
+  }
+
+  /** Reads the log with its repairs. Throws `unavailable` while the stream is closed. */
+  get repairs(): Repairs {
+    if (this.#repairs !== undefined) return this.#repairs;
+    throw this.#closedError();
+  }
+
+  /** True if corruption of the state store may have destroyed consumers, positions or terms. */
+  get isDamaged(): boolean {
+    const { damageId } = this.#parts.store;
+    return damageId !== undefined && damageId !== this.#row.mended;
+  }
+
+  /**
+   * True if files of the log were deleted externally. The node does not count as a replica then, until `restartAsNewReplica`.
+   */
+  get hasMissingFiles(): boolean {
+    return this.#missingFrom !== undefined;
+  }
+
+  /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
+  get stoppedRun(): string | undefined {
+    const { stopped } = this.#row;
+    const isIntact = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.hasMissingFiles;
+    return isIntact ? stopped.run : undefined;
+  }
+
+  get statusRequest(): StatusRequest {
+    const { stream, id } = this.#row;
+    return this.hasMissingFiles ? { stream, id, resigning: this.#parts.self } : { stream, id };
+  }
+
+  get history(): TermHistory {
+    return { terms: this.#row.terms, next: this.log.next };
+  }
+
+  /**
+   * True if the leader of `place` has created the stream anew because it did not know this one. That leader must step
+   * down, so that records keep their sequences.
+   */
+  isOlderThan(place: StreamPlace): boolean {
+    const { definition, createdMs } = this.row;
+    const term = reachedTerms(this.history).at(-1)?.number;
+    if (term === undefined || createdMs === place.createdMs) return false;
+    return outranks({ home: this.#parts.self, definition, createdMs, term }, place);
+  }
+
+  async open(): Promise<void> {
+    if (this.#log !== undefined) return;
+    const { stream, definition } = this.#row;
+    this.#log = await this.#parts.logs.open(logName(stream), {
+      ...toLogOptions(definition, this.#parts.replicationOption !== undefined),
+      mayDrop: (next, isFull) => this.#mayDrop(next, isFull),
+      findGrace: () => this.#leaderGrace,
+    });
+    const log = this.#log;
+    // A grace period may have retained records that an earlier definition had released.
+    this.released = Math.min(this.released, log.first);
+    this.hasLostEnd ||= log.loss !== undefined;
+    log.listenMissing?.(() => {
+      this.#missingFrom = Math.min(this.#missingFrom ?? Infinity, log.missingFrom ?? log.first);
+      this.isProven = false;
+    });
+    this.#use(log);
+  }
+
+  /** Reads this node's own records for a replica that repairs its log. */
+  async read(range: SequenceRange): Promise<HeldRecords> {
+    const { history, repairs } = this;
+    const batches = await repairs.readOwn(range);
+    // If the log was truncated or reopened meanwhile, the history may not match the records.
+    if (this.#repairs !== repairs) throw this.#closedError();
+    return { history, batches };
+  }
+
+  /** Called when this node has stored its term as the new leader. */
+  noteTakeOver(): void {
+    this.hasLostEnd = false;
+    this.isProven = this.wasLeader = true;
+  }
+
+  /** Called after an update. Returns true if this node is now a complete follower. */
+  noteIfComplete(): boolean {
+    const last = this.#row.terms.at(-1);
+    const isComplete = this.#isFollower() && (last?.first ?? 0) <= this.log.next;
+    this.isProven ||= isComplete;
+    if (isComplete) this.hasLostEnd = false;
+    return isComplete;
+  }
+
+  /**
+   * Restarts as a new replica, with a new id and only the records before its first missing file. The leader MUST have
+   * all later ones.
+   */
+  async restartAsNewReplica(): Promise<void> {
+    await this.save({ holder: this.#parts.newId() });
+    await this.reopen();
+    const { first, next } = this.log;
+    const missingFrom = this.#missingFrom;
+    const from = Math.max(first, Math.min(next, missingFrom ?? next));
+    this.hasLostEnd = true;
+    await this.truncate(from);
+    // Keep the mark if an older file has disappeared meanwhile.
+    if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
+  }
+
+  /** Rejects with `disk-full` if this node would have to delete records as the leader. */
+  async checkSpace(): Promise<void> {
+    const { readHeadroom, self } = this.#parts;
+    const headroom = await readHeadroom?.();
+    // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
+    // back and forth.
+    const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
+    if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
+      throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
+    }
+    this.#hasDropped = false;
+  }
+
+  /**
+   * Rejects if the disk refuses a write. For a shrinking stream it checks the free space instead, because the write
+   * would use the disk's reserve and prove nothing.
+   */
+  tryWrite(): Promise<void> {
+    return this.#isShrinking ? this.checkSpace() : this.save({});
+  }
+
+  /** Lets retention delete the records before `sequence`. */
+  keepFrom(sequence: number): void {
+    this.#retainedFrom = sequence;
+    this.#hold?.move(sequence);
+  }
+
+  async close(): Promise<void> {
+    const log = this.#log;
+    const repairs = this.#repairs;
+    this.#log = undefined;
+    this.#repairs = undefined;
+    this.#hold = undefined;
+    this.#writer?.release();
+    this.#writer = undefined;
+    this.#leaderFirst = 0;
+    this.#leaderGrace = undefined;
+    const results = await Promise.allSettled([log?.close(), repairs?.close()]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  /** Ends all readers, holds and cleaners, and syncs the log. */
+  async reopen(): Promise<void> {
+    // Check the files while the log is open. A new opening cannot detect that the oldest file is missing.
+    await this.#log?.checkFiles?.();
+    await this.close();
+    await this.open();
+  }
+
+  /** Like `reopen`, but rejects if the files have lost records while they were open. Another replica may still have those. */
+  async reopenIntact(): Promise<void> {
+    const { end } = this.log;
+    await this.reopen();
+    if (this.log.next >= end) return;
+    this.hasLostEnd = true;
+    this.isProven = false;
+    throw new ClusterError('unavailable', `the files of stream ${this.#row.stream} have lost records: check the disk`);
+  }
+
+  /**
+   * Stores a change of the row, together with other changes. The write is exempt from the size limit of the state
+   * store, because without it a stream gets neither a leader nor a follower. The data stays bounded: the heap limits
+   * the number of rows, and the leader's store has accepted the consumers and positions.
+   */
+  async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
+    const row = { ...this.#row, ...change };
+    const { store } = this.#parts;
+    store.write([...others, { table: heldTable, key: row.stream, value: textToBytes(JSON.stringify(row)) }], 'exempt');
+    this.#row = row;
+    await store.stored();
+  }
+
+  /**
+   * Adopts the id and the definition of the leader, of whose log the local one is a prefix. Resolves with false if the
+   * leader has a different stream.
+   */
+  async follow({ id, definition }: StreamMetadata, format: 2 | undefined): Promise<boolean> {
+    if (id === toNextId(this.#row.id)) await this.save({ id });
+    if (id !== this.#row.id) return false;
+    if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
+      this.#parts.local.owners?.noteChange(this.#row.stream, this.#row.definition, definition);
+      await this.save({ definition, format: format ?? this.#row.format });
+      await this.reopenIntact();
+    }
+    return true;
+  }
+
+  /** Stores `HeldRow.confirmed`. Never rejects. */
+  markConfirmed(confirmed: ConfirmedMark): Promise<void> {
+    return this.#trySave({ confirmed });
+  }
+
+  /**
+   * Stores the graceful-shutdown marker `HeldRow.stopped`. This run MUST NOT take part in any later receipt. Never
+   * rejects.
+   */
+  async markStopped(): Promise<void> {
+    if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
+    await this.#trySave({ stopped: { run: this.run, next: this.#log.end } });
+  }
+
+  /** Truncates the log, so that its next record gets the sequence `from`; see `Log.cutEnd`. */
+  async truncate(from: number): Promise<void> {
+    await this.reopen();
+    const { log, repairs } = this;
+    // These sequences will be reused, so remove their repairs and prevent new ones.
+    this.#repairs = undefined;
+    try {
+      await repairs.close();
+      const known = this.#row.repairs ?? [];
+      if (known.some(({ next }) => next > from)) {
+        const retained = known.filter(({ first }) => first < from);
+        await this.save({
+          repairs: retained.map(({ first, next, at }) => ({ first, next: Math.min(next, from), at })),
+        });
+      }
+      invariant(this.#row.repairs?.some(({ next }) => next > from) !== true, 'no repair of a record that is cut');
+      await log.cutEnd(from);
+    } finally {
+      this.released = this.#retainedFrom = 0;
+      this.#use(log);
+    }
+  }
+
+  /** Stores an update from the leader. With `isFirst`, its consumers and positions replace the local ones. */
+  apply(update: ReplicationUpdate, isFirst: boolean): Promise<void> {
+    // Set these first, because a full disk refuses the update until it has dropped the records that the leader has
+    // deleted.
+    this.#leaderFirst = update.first;
+    this.#leaderGrace = update.grace;
+    if (this.#isShrinking) this.keepFrom(update.first);
+    if (!isFileStream(this.#row.stream) || this.#isFollower()) return this.#store(update, isFirst);
+    return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
+  }
+
+  async #store(
+    { first, released = first, batches, changes, terms }: ReplicationUpdate,
+    isFirst: boolean,
+  ): Promise<void> {
+    const { store, local } = this.#parts;
+    const { stream, definition } = this.#row;
+    // Store terms before their records, which would otherwise count as records of the previous term.
+    if (terms !== undefined && isFirst) {
+      await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [
+        ...listStateDeletions(store, stream),
+        ...changes,
+      ]);
+    } else if (terms !== undefined) await this.save({ terms }, changes);
+    else if (changes.length > 0) store.write(changes, 'exempt');
+    for (const batch of batches) {
+      if (batch.first !== this.log.next) {
+        throw new ClusterError(
+          'conflict',
+          `the replica of stream ${stream} ends at ${this.log.next}, not ${batch.first}`,
+        );
+      }
+      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released))
+        await this.truncate(batch.next);
+      else {
+        this.#writer ??= new StreamLeader(stream, definition, this.log, local.leaderParts);
+        this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
+      }
+    }
+    await (changes.length > 0 ? Promise.all([this.log.stored(), store.stored()]) : this.log.stored());
+    this.keepFrom(first);
+    // `trim` also applies the stream's limits to the local files. Records that the leader deleted only for its own full
+    // disk stay here.
+    if (first > this.log.first) this.log.trim(released);
+  }
+
+  async delete(): Promise<void> {
+    const { logs, store } = this.#parts;
+    const { stream } = this.#row;
+    // Ignore errors of closing. A full disk refuses the last write of the log, which is no longer needed.
+    await Promise.allSettled([this.close()]);
+    if (this.#row.repairs !== undefined) await logs.remove(repairsLogName(stream));
+    await logs.remove(logName(stream));
+    store.write([...listStateDeletions(store, stream), { table: heldTable, key: stream }]);
+    await store.stored();
+  }
+
+  /** Stores an optional change of the row. A failure is only logged. */
+  async #trySave(change: Partial<HeldRow>): Promise<void> {
+    try {
+      await this.save(change);
+    } catch (error) {
+      this.#parts.logger.debug('a replica could not note how far it has its stream', {
+        stream: this.#row.stream,
+        error,
+      });
+    }
+  }
+
+  /** True if the last term names this node as a follower. */
+  #isFollower(): boolean {
+    return followersOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
+  }
+
+  /**
+   * Decides whether a nearly full disk may drop the records before `next`. A follower drops only what its leader has
+   * deleted. Otherwise readers would lose those records when it takes over.
+   */
+  #mayDrop(next: number, isFull: boolean): boolean {
+    const mayDrop = next <= this.#leaderFirst || this.#mayDropAlone(isFull);
+    this.#hasDropped ||= mayDrop;
+    return mayDrop;
+  }
+
+  #use(log: Log): void {
+    this.#repairs = new Repairs(this, log, this.#parts);
+    this.#hold?.release();
+    // The leader decides what may be deleted. The exception is `eventsPerTopic`, which each node applies itself.
+    if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
+    // Followers with full disks confirm nothing until the leader has deleted records, so the leader cannot wait for the
+    // next confirmation.
+    if (this.#isShrinking)
+      this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
+  }
+
+  get #isShrinking(): boolean {
+    return this.#parts.local.owners?.isShrinking(this.#row.stream) === true;
+  }
+
+  /** True if this follower has records that the leader can only have deleted because of its own full disk. */
+  #keepsOlder(released: number): boolean {
+    const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
+    const { first, next } = this.log;
+    return (ageMs ?? bytes ?? events) === undefined && Math.max(first, released) < next;
+  }
+
+  #closedError(): ClusterError {
+    return new ClusterError('unavailable', `stream ${this.#row.stream} is not open on node ${this.#parts.self}`);
+  }
+}

@@ -1,0 +1,31 @@
+import { ClusterError } from '../../../base/errors.js';
+import { spaceForFiles } from '../../../io/storage/disk-watch.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { ReplicationUpdate } from './replication-peer.js';
+
+/**
+ * Calls `write` for a new replica of a file, or rejects with `disk-full` if that would use the disk's reserve. An
+ * upload checks the space on its replicas, but that does not cover a node that receives the file later. A file never
+ * drops records to make space.
+ */
+export async function keepFileReserve(
+  { readHeadroom, self, arrivingFiles }: ReplicationParts,
+  batches: ReplicationUpdate['batches'],
+  write: () => Promise<void>,
+): Promise<void> {
+  const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+  // Count concurrent writes. After the loss of a node all its files arrive together, and each would see the same free
+  // space.
+  arrivingFiles.bytes += bytes;
+  const neededBytes = arrivingFiles.bytes;
+  try {
+    const headroom = bytes === 0 ? undefined : await readHeadroom?.();
+    if (headroom !== undefined && spaceForFiles(headroom) < neededBytes) {
+      const message = `the disk of node ${self} has no space for a replica, because files leave a reserve`;
+      throw new ClusterError('disk-full', message);
+    }
+    await write();
+  } finally {
+    arrivingFiles.bytes -= bytes;
+  }
+}

@@ -1,0 +1,16 @@
+import { ClusterError } from '../../../base/errors.js';
+import { isStartWait } from '../../../base/time/start-grace.js';
+import type { ReplicationParts } from './replication-context.js';
+
+/**
+ * Logs why a stream has no leader, unless the previous call logged the same reason. Returns the `lastReason` for the
+ * next call.
+ */
+export function logDisagreement(stream: string, error: unknown, lastReason: string, parts: ReplicationParts): string {
+  const { clock, logger, startedAtMs } = parts;
+  const level = isStartWait(error, clock.now() - startedAtMs) ? 'debug' : 'warn';
+  const reason = `${level} ${ClusterError.from(error, 'internal').code}`;
+  const message = 'the nodes of a replicated stream have not agreed on its leader yet';
+  if (reason !== lastReason) logger[level](message, { stream, error });
+  return reason;
+}

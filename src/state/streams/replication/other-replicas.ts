@@ -1,0 +1,109 @@
+import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './replication-peer.js';
+import type { HeldRow } from './held-stream.js';
+
+/** A node's response to `status`. */
+interface StatusResponse {
+  readonly node: string;
+  /** `undefined` if the node did not respond. */
+  readonly status: ReplicaStatus | undefined;
+}
+
+/**
+ * False for a stream of the same name that was defined by nodes that did not know this one. Earlier releases send no
+ * id, so their terms are compared.
+ */
+export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | WaitingStatus): boolean {
+  if (id !== undefined) return id === row.id;
+  return row.terms.length === 0 || terms.some((term) => row.terms.some((own) => own.id === term.id));
+}
+
+/**
+ * A summary of the other nodes' responses to `status`, from which a replica decides whether to take over a stream
+ * without a leader. Some fields list node names, and others replica ids (`holder`).
+ */
+export class OtherReplicas {
+  /** The other nodes of the last term that did not respond. */
+  readonly offline: readonly string[];
+  readonly hasAllResponses: boolean;
+  /** Nodes that responded, except stopping ones: the disk of such a node may be the only intact one. */
+  readonly responded: readonly string[];
+  /** Nodes that responded and do not withhold records because they are failing or stopping. */
+  readonly working: readonly string[];
+  /** Nodes that reported everything they have, or that withhold only records of an earlier term. */
+  readonly accountedFor: readonly string[];
+  /** The tombstones from nodes that know the stream was removed. */
+  readonly removals: readonly RemovalNote[];
+  /**
+   * True if another node is the leader. For a strict stream, a leader that missed the change to `strict` does not
+   * count.
+   */
+  readonly hasLeader: boolean;
+  /** The replica ids of the nodes that have the stream; `undefined` for a node of an earlier release. */
+  readonly ids: readonly (string | undefined)[];
+  /** The ids of the replicas that know their disk is intact; see `Succession.isProven`. */
+  readonly proven: readonly string[];
+  /** Replicas that rank above this node in the leader election. */
+  readonly higherRanked: readonly (Candidate & WaitingStatus)[];
+  /** The ids of the higher-ranked replicas that have records which this node is missing. */
+  readonly ahead: readonly (string | undefined)[];
+  /** Nodes that may have every confirmed record according to this node's terms, but did not report a replica. */
+  readonly missing: readonly string[];
+  /**
+   * True if one of the nodes that may have every confirmed record reported a replica. Others do not count, because a
+   * replica of an earlier term knows nothing of later ones.
+   */
+  readonly hasPartner: boolean;
+
+  constructor(row: HeldRow, own: Candidate, queried: readonly StatusResponse[]) {
+    const responses = queried.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
+    const replicas = responses.flatMap(({ node, status }) => {
+      return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
+    });
+    const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
+    this.offline = partners.filter((name) => name !== own.node && !responses.some(({ node }) => node === name));
+    this.hasAllResponses = responses.length === queried.length;
+    this.responded = responses
+      .filter(({ status }) => status.kind !== 'none' || status.isStopping !== true)
+      .map(({ node }) => node);
+    this.working = responses.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
+    const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
+    const isAccountedFor = ({ status }: (typeof responses)[number]): boolean =>
+      !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
+    this.accountedFor = responses.filter(isAccountedFor).map(({ node }) => node);
+    this.removals = responses.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
+    this.hasLeader = responses.some(({ status }) => {
+      if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
+      return isSameStream(row, status);
+    });
+    this.ids = replicas.map(({ holder: replica }) => replica);
+    this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
+    // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
+    const ranksCorruption = replicas.every(({ isDamaged }) => isDamaged !== undefined);
+    const [successor] = ranksCorruption ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
+    this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, ranksCorruption, successor));
+    this.ahead = this.higherRanked.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
+    const lastWithFollower = row.terms.findLastIndex(({ copy }) => copy !== undefined);
+    const nodes = new Set(row.terms.slice(Math.max(0, lastWithFollower)).flatMap(replicasOfTerm));
+    this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));
+    this.hasPartner = replicas.some(({ node }) => nodes.has(node));
+  }
+}
+
+/** Queries the status of every node with a data directory. The node `unresponsive` is skipped, and counts as offline. */
+export async function queryOtherReplicas(
+  row: HeldRow,
+  own: Candidate,
+  parts: ReplicationParts,
+  unresponsive?: string,
+): Promise<OtherReplicas> {
+  const { stream, id } = row;
+  const nodes = parts.dataNodes().flatMap(({ name }) => (name === unresponsive ? [] : name));
+  const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
+  const responses = nodes.map((node, index) => {
+    const result = results[index];
+    return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
+  });
+  return new OtherReplicas(row, own, responses);
+}

@@ -1,0 +1,73 @@
+import { partitionOf } from '../replication-settings.js';
+import { findPartitionMove, type PartitionMove } from '../machine/partition-moves.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { StreamReplica } from './stream-replica.js';
+
+/** Interval between two checks, and so also between two moves. */
+const checkIntervalMs = 2000;
+/**
+ * Time for which the set of nodes must be stable before anything moves, so that a rolling restart is rebalanced once,
+ * at its end.
+ */
+const settleMs = 30_000;
+
+/**
+ * Rebalances partitioned streams. It computes the next move of each stream with `findPartitionMove`, and starts it if
+ * this node leads the partition that moves.
+ */
+export class PartitionSpread {
+  readonly #parts: ReplicationParts;
+  #nodesKey = '';
+  #settledAtMs = 0;
+  #nextCheckAtMs = 0;
+
+  constructor(parts: ReplicationParts) {
+    this.#parts = parts;
+  }
+
+  check(replicas: ReadonlyMap<string, StreamReplica>): void {
+    const { clock, directory } = this.#parts;
+    if (clock.now() < this.#nextCheckAtMs) return;
+    this.#nextCheckAtMs = clock.now() + checkIntervalMs;
+    const groups = new Set([...replicas.values()].flatMap(({ row }) => partitionOf(row.definition)?.group ?? []));
+    if (groups.size === 0) return;
+    const nodes = this.#findSettledNodes();
+    for (const group of groups) {
+      const move = nodes && this.#findMove(group, nodes);
+      for (const { name, partition } of directory.findPartitions(group)) {
+        void replicas.get(name)?.leader?.copies.policy.rebalance(partition.index === move?.index ? move : undefined);
+      }
+    }
+  }
+
+  /** Returns the nodes that should have partitions, or `undefined` while that set is not stable. */
+  #findSettledNodes(): readonly string[] | undefined {
+    const { self, clock, dataNodes, degraded } = this.#parts;
+    const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
+    const all = [self, ...others.map(({ name }) => name)].toSorted();
+    const avoided = degraded.findAvoided(() => all);
+    const nodesKey = JSON.stringify([
+      others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(),
+      avoided.toSorted(),
+    ]);
+    if (nodesKey !== this.#nodesKey) this.#settledAtMs = clock.now() + settleMs;
+    this.#nodesKey = nodesKey;
+    return clock.now() < this.#settledAtMs ? undefined : all.filter((name) => !avoided.includes(name));
+  }
+
+  /** Returns the next move. Nothing moves while a partition is missing its leader or a replica. */
+  #findMove(group: string, nodes: readonly string[]): PartitionMove | undefined {
+    const { self, directory, hostOf, zoneOf } = this.#parts;
+    const known = directory.findPartitions(group);
+    const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
+      if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
+      const preferred = [...directory.findPreferredLeaders(name), ...(directory.isPreferredLeader(name) ? [self] : [])];
+      return {
+        leader,
+        followers,
+        electable: followers.filter((node) => preferred.length === 0 || preferred.includes(node)),
+      };
+    });
+    return whole.length === known[0]?.partition.count ? findPartitionMove(whole, nodes, [hostOf, zoneOf]) : undefined;
+  }
+}

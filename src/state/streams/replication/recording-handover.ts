@@ -1,0 +1,158 @@
+/**
+ * A stopping leader hands the recording of topics over to its follower without a gap. Both subscribe, and then each
+ * member publishes a marker. The events of one member stay in order, so both nodes see the same events before its
+ * marker. The leader records those, and the follower the rest.
+ */
+import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
+import { ClusterError } from '../../../base/errors.js';
+import { waitUntil } from '../../../base/time/waiting.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import { type EarlyFeed, type FeedSink, RecorderFeed } from '../recorder-feed.js';
+import type { HostedStream } from '../hosted-stream.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { RecordingEnd, StandbyRequest } from './replication-peer.js';
+
+/** Timeout of each step in which all members take part. */
+export const markerWaitMs = 2000;
+/** A follower that has not become the leader within this time drops its buffered events. */
+const standbyMaxMs = 60_000;
+
+/**
+ * The leader's side of the handover. The leader records nothing afterwards. If this rejects, the next leader writes a
+ * gap.
+ */
+export async function handOverRecording(
+  { leader, recorder }: HostedStream,
+  follower: string,
+  parts: ReplicationParts,
+): Promise<void> {
+  if (recorder === undefined) return;
+  const { feed } = recorder;
+  const { name: stream, definition } = leader;
+  // Use a logging topic, so that the marker does not reach subscriptions to all topics.
+  const marker = `/logging/debug/handover-${parts.newId()}`;
+  const markers = new Markers(marker, parts.clock);
+  const { sink, subscription } = feed;
+  feed.sink = {
+    record: (event, timing) =>
+      markers.take(event) || markers.has(event.source) ? undefined : sink.record(event, timing),
+    miss: sink.miss,
+  };
+  subscription.update([...(definition.topics ?? []), marker]);
+  await Promise.all([
+    subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs }),
+    parts.peer(follower).standBy({ stream, marker }),
+  ]);
+  const members = await parts.publishMarkers(marker);
+  await markers.waitFor(members);
+  await recorder.finish();
+  await parts.peer(follower).endRecording({ stream, marker, members });
+}
+
+/** The follower's side of the handover: buffers events until this node is the leader. */
+export class Standby implements EarlyFeed {
+  isComplete = false;
+  /** True once the standby was stopped or has expired, or a recorder has taken over its subscription. */
+  isEnded = false;
+  readonly #topics: readonly string[];
+  readonly #feed: RecorderFeed;
+  readonly #markers: Markers;
+  readonly #cancelTimer: CancelTimer;
+  readonly #sinceMs: number;
+  /** The buffered events, as callbacks. The subscription limits their number. */
+  readonly #waiting: ((sink: FeedSink) => void)[] = [];
+  /** Members that have sent events, but no marker yet. */
+  readonly #unmarked = new Set<string>();
+  #hasMissed = false;
+
+  constructor({ stream, marker }: StandbyRequest, topics: readonly string[], { bus, clock }: ReplicationParts) {
+    this.#topics = topics;
+    this.#sinceMs = clock.wallMs();
+    this.#markers = new Markers(marker, clock);
+    this.#feed = new RecorderFeed(bus, stream, [...topics, marker], {
+      record: (event) => this.#hold(event),
+      miss: () => void (this.#hasMissed = true),
+    });
+    this.#cancelTimer = clock.setTimer(after(clock.now(), standbyMaxMs), () => this.stop());
+  }
+
+  ready(): Promise<void> {
+    return this.#feed.subscription.ready({ scope: 'cluster', timeoutMs: markerWaitMs });
+  }
+
+  /** Completes the handover once the markers of all `members` have arrived here too. */
+  async complete({ marker, members }: RecordingEnd): Promise<void> {
+    if (marker !== this.#markers.topic) throw new ClusterError('unavailable', 'another handover has begun');
+    await this.#markers.waitFor(members);
+    this.isComplete = true;
+  }
+
+  attach(sink: FeedSink): RecorderFeed {
+    if (this.#hasMissed || this.#unmarked.size > 0) sink.miss(this.#sinceMs);
+    this.#end(sink);
+    this.#feed.subscription.update(this.#topics);
+    return this.#feed;
+  }
+
+  /** Abandons the handover. Publishers that wait for their events get an error. */
+  stop(): void {
+    if (this.isEnded) return;
+    this.#feed.subscription.stop();
+    const error = new ClusterError('unavailable', 'this node has not become the leader of the stream');
+    this.#end({ record: () => Promise.reject(error), miss: () => undefined });
+  }
+
+  #end(sink: FeedSink): void {
+    this.isEnded = true;
+    this.#cancelTimer();
+    this.#feed.sink = sink;
+    for (const pass of this.#waiting.splice(0)) pass(sink);
+  }
+
+  #hold(event: BusEvent): Promise<void> | undefined {
+    if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
+    // The old leader records events before the marker. If this member never sends a marker, that leader may have
+    // stopped without them.
+    const isEarly = !this.#markers.has(event.source);
+    if (isEarly) this.#unmarked.add(event.source);
+    const pass = async (sink: FeedSink): Promise<void> => {
+      if (!isEarly) await sink.record(event, 'turn');
+      else if (!this.#markers.has(event.source)) {
+        throw new ClusterError('unavailable', 'the stream changed its leader, and may lack this event');
+      }
+    };
+    return new Promise((resolve) => void this.#waiting.push((sink) => resolve(pass(sink))));
+  }
+}
+
+/** Tracks the members whose marker has arrived. */
+class Markers {
+  readonly topic: string;
+  readonly #clock: Clock;
+  readonly #sources = new Set<string>();
+  #onMarker: (() => void) | undefined;
+
+  constructor(topic: string, clock: Clock) {
+    this.topic = topic;
+    this.#clock = clock;
+  }
+
+  has(member: string): boolean {
+    return this.#sources.has(member);
+  }
+
+  /** Records a marker. Returns false if the event is not one. */
+  take({ topic, source }: BusEvent): boolean {
+    if (topic !== this.topic) return false;
+    this.#sources.add(source);
+    this.#onMarker?.();
+    return true;
+  }
+
+  async waitFor(members: readonly string[]): Promise<void> {
+    const missing = (): readonly string[] => members.filter((member) => !this.has(member));
+    const hasAll = (): boolean => missing().length === 0;
+    if (await waitUntil(this.#clock, markerWaitMs, hasAll, (check) => void (this.#onMarker = check))) return;
+    throw new ClusterError('deadline-exceeded', `the last events of ${missing().join(', ')} have not arrived`);
+  }
+}

@@ -1,0 +1,220 @@
+import { bytesToText, textToBytes } from '../../../base/text.js';
+import { createExemptTable } from '../../../io/storage/state/exempt-table.js';
+import type { StateTable } from '../../../io/storage/state-store.js';
+import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';
+import { findTerm, replicasOfTerm } from '../machine/term-history.js';
+import { unstoredRemovalError } from '../opening/closed-streams.js';
+import { RetryingTable } from '../retrying-table.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { DropResponse, Removal, RemovalNote, StreamIdentity } from './replication-peer.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
+import { StrictEntry } from './strict-entry.js';
+
+/**
+ * Maximum number of tombstones. Above it the oldest is deleted, and a replica that has been offline since that removal
+ * brings its stream back.
+ */
+const tombstonesMax = 10_000;
+
+/**
+ * The tombstones (`RemovalNote`) of removed replicated streams, by stream id. Without them, a node that was offline
+ * during a removal would bring the stream back.
+ *
+ * The class also announces removals to the other nodes, and decides what a replica does when it learns of a removal
+ * late. The replica deletes its stream, unless it may have accepted records since the removal. In that case the stream
+ * continues under a new id. See docs/internals/stream-repairs.md.
+ */
+export class RemovedStreams {
+  readonly #parts: ReplicationParts;
+  readonly #table: StateTable;
+  readonly #ids: RetryingTable;
+
+  constructor(parts: ReplicationParts) {
+    this.#parts = parts;
+    this.#table = createExemptTable(parts.store, 'removed streams');
+    this.#ids = new RetryingTable(this.#table, parts.clock);
+  }
+
+  has(id: string): boolean {
+    return this.#ids.get(id) !== undefined;
+  }
+
+  find(id: string): RemovalNote | undefined {
+    const note = this.#ids.get(id);
+    if (note === undefined) return undefined;
+    const [by, history] = splitNote(note);
+    return { by, history };
+  }
+
+  /** Adds a tombstone. It takes effect immediately, even if the disk refuses the write. */
+  add({ stream, id, by = this.#parts.self, history }: Removal): void {
+    const nowMs = Math.floor(this.#parts.clock.wallMs());
+    if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
+    if (this.#table.size > tombstonesMax) this.#deleteOldest(id);
+    this.#parts.directory.forgetLeader(stream);
+  }
+
+  /**
+   * Like `add`, for a stream of which this node has a replica. Without a `note` from another node, this node is the one
+   * that removes it.
+   */
+  addHeld({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
+    this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
+  }
+
+  /**
+   * Returns true if `leader` serves a removed stream, and notifies it. A lost notification is repeated at the next
+   * contact.
+   */
+  notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
+    const note = this.find(id);
+    if (note === undefined) return false;
+    const by = this.#isMovingIn(stream) ? undefined : note.by;
+    void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
+    return true;
+  }
+
+  /**
+   * Called for a replica that missed a removal. If it may have records from after the removal, it takes a new id that
+   * has no tombstone, and the result is true. The replica then continues the stream, or submits its records to a new
+   * one.
+   */
+  async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
+    const { stream, id, definition } = held.row;
+    const all = [...notes];
+    let newId = toNextId(id);
+    // Other replicas may have continued under the next id, and that stream may have been removed too.
+    for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
+      all.push(note);
+      newId = toNextId(newId);
+    }
+    const isServing = isLeader || this.#hasYielded(held);
+    if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
+    // A strict stream is in the registry after its removal only if it has become strict since.
+    if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
+    await held.save({ id: newId });
+    const message =
+      'a stream continues, because it was used after a removal that this node missed: remove it again if nobody needs it';
+    this.#parts.logger.warn(message, { stream });
+    return true;
+  }
+
+  /**
+   * Notifies the other nodes after the local deletion, even if that fails. Resolves when no restart can bring the
+   * stream back.
+   */
+  async announce({ stream, id, terms }: HeldRow, deleting: Promise<void>): Promise<void> {
+    const { self, dataNodes, peer, local } = this.#parts;
+    await Promise.allSettled([deleting]);
+    // No tombstone exists if the registry has refused the removal. The stream is then unchanged.
+    if (!this.has(id)) return deleting;
+    const responses = new Map<string, DropResponse | undefined>();
+    const removal = { stream, id, ...this.find(id) };
+    const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
+    await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => notify(name))]);
+    await deleting;
+    if ([...responses.values()].some((response) => response?.isNoted === true)) return;
+    await local.closed.whenDeleted(stream);
+    // The last term of a leader with a full disk may have no follower, while the follower of an earlier term still has
+    // its files.
+    const replicas = terms
+      .slice(
+        Math.max(
+          0,
+          terms.findLastIndex(({ copy }) => copy !== undefined),
+        ),
+      )
+      .flatMap(replicasOfTerm);
+    const hasDeleted = (node: string): boolean => responses.has(node) && responses.get(node)?.isDeleted !== false;
+    await this.#store(id).catch((error: unknown) => {
+      if (!replicas.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
+    });
+  }
+
+  /** Waits for the local deletion, and reports how much of the removal is stored. */
+  async createDropResponse({ stream, id }: StreamIdentity): Promise<DropResponse> {
+    const { closed } = this.#parts.local;
+    await closed.whenTried(stream);
+    const [{ status }] = await Promise.allSettled([this.#store(id)]);
+    return { isNoted: status === 'fulfilled', isDeleted: !closed.isDeleting(stream) };
+  }
+
+  stop(): void {
+    this.#ids.stop();
+  }
+
+  /**
+   * Deletes the oldest tombstones by their time. The order of the table is no guide, because the store moves old values
+   * to the end of its log. `newest` always stays, even if the clock was set back.
+   */
+  #deleteOldest(newest: string): void {
+    const others = [...this.#ids.entries()].filter(([id]) => id !== newest);
+    const notes = others.map(([id, note]) => ({ id, atMs: Number(splitNote(note)[2] ?? 0) }));
+    for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - tombstonesMax)) {
+      this.#ids.delete(id);
+    }
+  }
+
+  /** True if the replica may have records from after the removal, or is about to get some. */
+  #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
+    const isStrict = row.definition.strict === true;
+    if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
+    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
+    if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
+    // Only the local terms can decide this. The leader has all records that its followers have.
+    const hasWrittenWithout = (node: string): boolean => {
+      const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
+      return later !== undefined && later.first < own.next;
+    };
+    // A serving leader can accept a record at any moment, so it also keeps the stream if `by` was never a replica.
+    if (isServing) return hasWrittenWithout(by);
+    // If `by` was never a replica, it only relayed the removal, and any replica may have been the remover.
+    const replicas = own.terms.flatMap(replicasOfTerm);
+    const removers = replicas.includes(by) ? [by] : replicas;
+    return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
+  }
+
+  /** True for a leader that has just stepped down for a new stream of that name. */
+  #hasYielded({ row, wasLeader }: HeldStream): boolean {
+    const place = this.#parts.directory.find(row.stream);
+    return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
+  }
+
+  /**
+   * True if a new stream of this name has no followers. Such a stream immediately yields to a leader with followers,
+   * and then needs that leader.
+   */
+  #isMovingIn(stream: string): boolean {
+    return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
+  }
+
+  async #store(id: string): Promise<void> {
+    if (!this.#table.has(id)) {
+      // Refresh the free space first. The storage refuses new values until it has seen that space was freed.
+      await this.#parts.readHeadroom?.();
+      this.#table.put(id, this.#ids.get(id) ?? textToBytes(this.#parts.self));
+    }
+    await this.#parts.store.stored();
+  }
+}
+
+/** Splits a stored tombstone into its node, history and time. Earlier releases store none of them. */
+function splitNote(note: Uint8Array): readonly (string | undefined)[] {
+  return bytesToText(note)
+    .split('\n')
+    .map((part) => (part === '' ? undefined : part));
+}
+
+/**
+ * Selects the tombstones of one removal that have the most information about this replica's records. A less informed
+ * one must not override them.
+ */
+export function chooseNotes(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
+  const replicas = new Set(terms.flatMap(replicasOfTerm));
+  const choices = [
+    notes.filter(({ history }) => history !== undefined),
+    notes.filter(({ by }) => by !== undefined && replicas.has(by)),
+    notes.filter(({ by }) => by !== undefined),
+  ];
+  return choices.find((choice) => choice.length > 0) ?? notes;
+}

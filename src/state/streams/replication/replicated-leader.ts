@@ -1,0 +1,324 @@
+import { ClusterError } from '../../../base/errors.js';
+import { findMissingCapability } from '../../../host/capabilities.js';
+import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
+import type { HostedStream } from '../hosted-stream.js';
+import type { FollowerNames } from '../stream-directory.js';
+import { Confirmations } from './confirmations.js';
+import { ConfirmedLog } from './confirmed-log.js';
+import { ConfirmedState } from './confirmed-state.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { MergeOffer } from './replication-peer.js';
+import { ReplicaSet } from './replica-set.js';
+import { DiskMonitor } from './disk-monitor.js';
+import type { HeldStream } from './held-stream.js';
+import { OwnLog } from './own-log.js';
+import { handOverRecording, type Standby } from './recording-handover.js';
+import { SpaceSearch } from './space-search.js';
+import { StreamMerger } from './stream-merger.js';
+import type { StrictEntry } from './strict-entry.js';
+
+/** How long a merger stays in memory after its last use. */
+const mergerIdleMs = 60_000;
+/** Interval at which the leader of a strict stream checks that the registry still names it. */
+const entryCheckMs = 10_000;
+/** Interval of the registry check for a degraded leader, which hands over as soon as the registry responds. */
+const degradedCheckMs = 500;
+/** Interval at which a leader stores how far its records are confirmed, if that has changed. */
+const markMs = 5000;
+
+/**
+ * Runs a replicated stream while this node is its leader. `StreamReplica` creates one per takeover, calls `start`, then
+ * `tick` periodically, and finally `stop`. It is never reused.
+ *
+ * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that receipts and readers see only confirmed records.
+ * `ReplicaSet` does the replication. The leader announces its term and followers in the directory, appends the records
+ * that returning replicas submit (`merge`), and watches its own disk.
+ *
+ * It never steps down by itself. It sets `mustStepDown` when it is deposed, its start or its disk has failed, or a
+ * follower should lead instead, and `StreamReplica` then ends it. After `stop`, nothing more is confirmed.
+ */
+export class ReplicatedLeader {
+  readonly confirmations: Confirmations;
+  readonly copies: ReplicaSet;
+  readonly space: SpaceSearch;
+  readonly #held: HeldStream;
+  readonly #parts: ReplicationParts;
+  readonly #state: ConfirmedState;
+  readonly #diskMonitor: DiskMonitor;
+  #log: ConfirmedLog | undefined;
+  #hosted: HostedStream | undefined;
+  #merger: StreamMerger | undefined;
+  #mergedAt = 0;
+  /** Merged records before this sequence count as confirmed; see `#keepMerged`. */
+  #mergedEnd = 0;
+  #entryCheckedAt: number;
+  #markedAt: number;
+  #isProbingFollowers = false;
+  #hasStartFailed = false;
+  /** A follower that could store a change while the local disk was full or hanging. */
+  #healthyFollower: string | undefined;
+  /** The term and followers last announced in the directory, as JSON, so that an unchanged claim is not repeated. */
+  #claimed = '';
+
+  constructor(held: HeldStream, term: Term, strict: StrictEntry | undefined, parts: ReplicationParts) {
+    this.#held = held;
+    this.#parts = parts;
+    this.confirmations = new Confirmations(held.row.stream, parts.clock, () => this.#wake());
+    this.#diskMonitor = new DiskMonitor(parts.clock);
+    this.#state = new ConfirmedState(parts.store, this.confirmations, this.#diskMonitor);
+    const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
+    this.copies = new ReplicaSet({ ...leader, onChange: () => this.#claim() }, parts);
+    this.space = new SpaceSearch(held, parts, () => ({
+      complete: this.copies.inSync.names,
+      able: this.#findDiskTargets(),
+    }));
+    this.#entryCheckedAt = parts.clock.now();
+    this.#markedAt = parts.clock.now();
+  }
+
+  /** The follower that is first in line to take over. */
+  get copy(): string | undefined {
+    return this.copies.inSync.names[0];
+  }
+
+  /** The followers as they are announced to other nodes. */
+  get followerNames(): FollowerNames {
+    const { names } = this.copies.inSync;
+    return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
+  }
+
+  /** True if the local disk has failed, is full, hangs or has lost files, and a follower can take over. */
+  get mustHandOver(): boolean {
+    const hasFailed = this.#log?.hasFailed === true || this.#held.hasMissingFiles;
+    return this.#electable.some((name) => hasFailed || name === this.#healthyFollower);
+  }
+
+  /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
+  get mustStepDown(): boolean {
+    return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
+  }
+
+  /** Starts serving the stream immediately. Receipts and readers wait for the first confirmation. */
+  async start(standby: Standby | undefined): Promise<void> {
+    const { row } = this.#held;
+    const { confirmations } = this;
+    const log = new ConfirmedLog(this.#held, confirmations, this.#diskMonitor);
+    this.#log = log;
+    const hosting = this.#parts.local.host(row.stream, row.definition, {
+      log,
+      patientLog: { read: (from) => log.readPatiently(from) },
+      ownLog: new OwnLog(this.#held, this.#diskMonitor),
+      state: this.#state,
+      replicaCount: () => confirmations.copies,
+      inSyncFollowers: () => this.copies.inSync.names,
+      checkLeader: () => this.copies.inSync.checkLeader(),
+      isNew: row.terms.length === 1,
+      findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
+    });
+    try {
+      this.#hosted = await hosting;
+    } finally {
+      this.#hasStartFailed = this.#hosted === undefined;
+    }
+    this.#claim();
+    this.copies.tick();
+  }
+
+  tick(): void {
+    this.confirmations.expire();
+    if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
+    if (this.#diskMonitor.isBlocked && !this.#isProbingFollowers) void this.#probeFollowers();
+    const checkMs = this.copies.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
+    if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
+    if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
+    if (this.#hosted === undefined) return;
+    if (!this.mustHandOver) this.#healthyFollower = undefined;
+    this.copies.tick();
+    this.#claim();
+  }
+
+  /** Lets the follower record the topics of the stream from now on. Never rejects. */
+  async handOverRecording(follower = this.copy): Promise<void> {
+    if (this.#hosted === undefined || follower === undefined) return;
+    try {
+      await handOverRecording(this.#hosted, follower, this.#parts);
+    } catch (error) {
+      const text = 'the replica of a stream has not taken over the recording, so the stream will show a gap';
+      this.#parts.logger.warn(text, { stream: this.#held.row.stream, error });
+    }
+  }
+
+  /** Rejects new work, and resolves when the pending writes are confirmed or have failed. */
+  async drain(reason: ClusterError): Promise<void> {
+    this.#hosted?.retire(reason);
+    if (this.copies.inSync.state === 'stale') return;
+    // Errors are ignored here, because the writers get them.
+    await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
+  }
+
+  /** If the stream should move to a particular follower, drains it and resolves with that follower. */
+  async prepareHandover(): Promise<string | undefined> {
+    const nextLeader = this.#nextLeader;
+    const { isDeposed } = this.copies.inSync;
+    const { self, directory, logger } = this.#parts;
+    const { stream } = this.#held.row;
+    if (nextLeader === undefined || isDeposed || this.mustHandOver || directory.find(stream)?.home !== self) {
+      return undefined;
+    }
+    if (nextLeader === this.space.target) {
+      logger.warn('the disk is nearly full, so a stream moves to a replica that has free space', {
+        stream,
+        copy: nextLeader,
+      });
+      await this.handOverRecording(nextLeader);
+    } else if (nextLeader === this.copies.policy.handoverTarget) await this.handOverRecording(nextLeader);
+    await this.drain(this.#movedError());
+    return nextLeader;
+  }
+
+  stop(error: ClusterError): void {
+    this.#markConfirmed();
+    this.confirmations.end();
+    this.#parts.local.unhost(this.#held.row.stream, error);
+    this.copies.close();
+  }
+
+  /**
+   * Appends those records of a returning replica that the stream does not have yet. Resolves when the sender may delete
+   * them.
+   */
+  async merge({ term, fork, terms, consumers, batches }: MergeOffer): Promise<void> {
+    const hosted = this.#hosted;
+    const { log, row } = this.#held;
+    if (hosted === undefined || !row.terms.some(({ id }) => id === term)) throw this.#movedError();
+    this.#mergedAt = this.#parts.clock.now();
+    const known = this.#merger;
+    const merger =
+      known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.leader.indexPlace);
+    this.#useMerger(merger);
+    try {
+      await merger.ready;
+      if (this.#merger !== merger) throw new ClusterError('overloaded', `stream ${row.stream} runs another merge`);
+      for (const [name, settings] of consumers) await hosted.adoptConsumer(name, settings);
+      merger.addTerms(this.#held.row.terms, log.next);
+      for (const batch of batches) {
+        if (batch.kind === 'records') for (const part of merger.select(batch, terms)) hosted.writeMerged(part);
+        else if (batch.reason === 'damaged') hosted.writeLost(row.id, batch.next - batch.first);
+      }
+      await log.stored('synced');
+    } catch (error) {
+      // Discard the merger, because it may have indexed records that were not stored.
+      if (this.#merger === merger) this.#useMerger(undefined);
+      throw error;
+    }
+    const { end } = log;
+    await this.copies.confirmMerged();
+    if (this.confirmations.next < end) await this.#keepMerged(end);
+  }
+
+  /**
+   * Marks merged records as confirmed although no follower has them yet, because the sender deletes them now. If this
+   * leader is replaced before they are replicated, it must submit them again. Without the mark, a strict stream would
+   * truncate them as records that never got a receipt.
+   */
+  async #keepMerged(end: number): Promise<void> {
+    const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
+    const term = findTerm(this.#held.row.terms, next - 1)?.id;
+    if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
+  }
+
+  /** The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or balance. */
+  get #nextLeader(): string | undefined {
+    return this.space.target ?? this.copies.policy.preferredLeader ?? this.copies.policy.handoverTarget;
+  }
+
+  /**
+   * The nodes that could take over. These are normally the in-sync followers, but a new leader with a bad disk cannot
+   * complete one. Until its first confirmation, the earlier replicas of a strict stream still have every record, and
+   * the registry decides among them.
+   */
+  get #electable(): readonly string[] {
+    const { names } = this.copies.inSync;
+    const { definition, terms } = this.#held.row;
+    if (names.length > 0 || definition.strict !== true || this.confirmations.next > 0) return names;
+    const last = terms.findLast(({ copy }) => copy !== undefined);
+    return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
+  }
+
+  /**
+   * Searches for a follower whose disk works. If there is none, the stream stays here, because nobody could read it
+   * without a leader.
+   */
+  async #probeFollowers(): Promise<void> {
+    const { stream, id } = this.#held.row;
+    this.#isProbingFollowers = true;
+    for (const name of this.#findDiskTargets()) {
+      try {
+        await this.#parts.peer(name).tryDisk({ stream, id });
+        // Check again: after a pause of this process, the disk only seemed to hang.
+        if (this.#diskMonitor.isBlocked) this.#healthyFollower = name;
+        break;
+      } catch (error) {
+        this.#parts.logger.debug('a stream cannot move to its replica', { stream, error });
+      }
+    }
+    this.#diskMonitor.reset();
+    this.#isProbingFollowers = false;
+  }
+
+  /**
+   * The nodes to which a disk problem may move the stream. Work that only the leader can do, such as sending a queue,
+   * frees disk space. It would never continue if the stream moved to a node without that work.
+   */
+  #findDiskTargets(): readonly string[] {
+    const { directory, dataNodes } = this.#parts;
+    const { stream } = this.#held.row;
+    if (this.#diskMonitor.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
+    // Earlier releases do not announce their work, so their nodes count as able.
+    const earlier = findMissingCapability(dataNodes(), ({ isCurrent }) => isCurrent);
+    const able = new Set([...directory.findPreferredLeaders(stream), ...earlier]);
+    return this.#electable.filter((name) => able.has(name));
+  }
+
+  /**
+   * Refreshes the registry entry. A new registry must learn of the stream while its replicas are online. After a
+   * failure, the remaining ones could not register it.
+   */
+  async #checkEntry(): Promise<void> {
+    this.#entryCheckedAt = this.#parts.clock.now();
+    if (this.copy !== undefined) await this.copies.inSync.checkRegistry();
+  }
+
+  #markConfirmed(): void {
+    this.#markedAt = this.#parts.clock.now();
+    const { next, isEnded } = this.confirmations;
+    const { terms, confirmed } = this.#held.row;
+    const term = findTerm(terms, next - 1)?.id;
+    const isMarked = next < this.#mergedEnd || (term === confirmed?.term && next === confirmed?.next);
+    if (isEnded || term === undefined || isMarked) return;
+    void this.#held.markConfirmed({ term, next });
+  }
+
+  #useMerger(merger: StreamMerger | undefined): void {
+    if (this.#merger !== merger) this.#merger?.ids.release();
+    this.#merger = merger;
+    this.#hosted?.leader.watch(merger);
+  }
+
+  #wake(): void {
+    if (this.#hosted !== undefined) this.copies.wake();
+  }
+
+  #claim(): void {
+    const { stream, definition, createdMs } = this.#held.row;
+    const changing = { term: this.copies.inSync.termNumber, ...this.followerNames };
+    const text = JSON.stringify(changing);
+    if (this.confirmations.isEnded || text === this.#claimed) return;
+    this.#claimed = text;
+    this.#parts.directory.claim(stream, { definition, createdMs, ...changing });
+  }
+
+  #movedError(): ClusterError {
+    return new ClusterError('unavailable', `stream ${this.#held.row.stream} has changed its leader`);
+  }
+}

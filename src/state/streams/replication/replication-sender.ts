@@ -1,0 +1,150 @@
+import { invariant } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import type { NodeId } from '../../../base/ids.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
+import type { ConfirmedMark, Term } from '../machine/term-history.js';
+import type { Log, LogReader } from '../../../io/storage/log.js';
+import type { StateChange } from '../../../io/storage/state-store.js';
+import { readStreamState } from '../opening/stream-rows.js';
+import type { ConfirmedState } from './confirmed-state.js';
+import { responseTimeoutMs, type ReplicationParts, updateBytes } from './replication-context.js';
+import type { ReplicationPeer, ReplicationStart } from './replication-peer.js';
+import type { HeldStream } from './held-stream.js';
+
+/**
+ * Timeout for a follower that no other node can replace. A new session would need more round trips and syncs than the
+ * slow call that it replaces.
+ */
+const longTimeoutMs = 15_000;
+
+/**
+ * The highest `next` that a follower can have. This is `first` if a full disk has deleted a file before its sync ended,
+ * because the follower then skips to `first`.
+ */
+export function sendableEnd({ first, end }: Log): number {
+  return Math.max(first, end);
+}
+
+/** One session in which a leader sends its stream to a follower. It is not reused after an error. */
+export class ReplicationSender {
+  readonly node: NodeId;
+  /** The follower has stored the records before `next`, and the state up to `revision`. */
+  next = 0;
+  revision = -1;
+  readonly #held: HeldStream;
+  readonly #state: ConfirmedState;
+  readonly #parts: ReplicationParts;
+  readonly #session: string;
+  readonly #changes = new Map<string, StateChange>();
+  #reader: LogReader | undefined;
+  /**
+   * The terms that the follower has stored; `undefined` before the first update. `#confirmed`, `#first` and `#hasGrace`
+   * likewise hold what the last update sent.
+   */
+  #terms: readonly Term[] | undefined;
+  #confirmed: ConfirmedMark | undefined;
+  #first = 0;
+  #hasGrace = false;
+  /** True if the follower's disk is low, so hidden records are not sent. */
+  #skipsHidden = false;
+  /** Start time of the call in flight, if it has the long timeout. */
+  #longCallStartMs: number | undefined;
+
+  constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: ReplicationParts) {
+    this.node = node;
+    this.#held = held;
+    this.#state = state;
+    this.#parts = parts;
+    this.#session = parts.newId();
+    state.collectors.add(this.#changes);
+  }
+
+  get isBehind(): boolean {
+    const { log, row } = this.#held;
+    if (this.#terms !== row.terms || this.#confirmed !== row.confirmed) return true;
+    if (this.#hasGrace !== (log.grace !== undefined)) return true;
+    return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
+  }
+
+  /** True if the call in flight has exceeded the default timeout. */
+  get isOverdue(): boolean {
+    return this.#longCallStartMs !== undefined && this.#parts.clock.now() - this.#longCallStartMs >= responseTimeoutMs;
+  }
+
+  /** True if the follower has these terms, and all records before the last of them. */
+  hasReached(terms: readonly Term[]): boolean {
+    return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
+  }
+
+  async open(hasLongTimeout: boolean): Promise<ReplicationStart> {
+    const { stream, id, definition, createdMs, format } = this.#held.row;
+    const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
+    const start = await this.#beginCall(hasLongTimeout).open(format === 1 ? request : { ...request, format });
+    this.#longCallStartMs = undefined;
+    // Such a follower would count towards the receipts of records that it never received.
+    if (start.next > sendableEnd(this.#held.log)) {
+      throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
+    }
+    this.next = start.next;
+    this.#skipsHidden = start.skipsHidden === true;
+    return start;
+  }
+
+  /** Sends one update. Changes that arrive meanwhile are batched into the next one. */
+  async send(hasLongTimeout: boolean): Promise<void> {
+    const { log } = this.#held;
+    // Send only stored records (`end`). A follower that has more than the leader then proves that the leader's disk has
+    // lost some.
+    const batches = this.next < log.end ? await (this.#reader ??= this.#openReader()).next(updateBytes) : [];
+    const next = batches.at(-1)?.next ?? this.next;
+    invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
+    // Wait until the terms are stored. A term that only a follower has would give the same records two identities.
+    for (let stored = this.#terms; stored !== this.#held.row.terms;) {
+      stored = this.#held.row.terms;
+      await this.#parts.store.stored();
+    }
+    const { stream, terms, confirmed } = this.#held.row;
+    const { revision } = this.#state;
+    const { first, grace } = log;
+    const changes = [...this.#changes.values()];
+    this.#changes.clear();
+    await this.#beginCall(hasLongTimeout).update({
+      stream,
+      session: this.#session,
+      first,
+      // Exclude hidden records. A follower would delete them as released, although the leader still has them.
+      released: Math.min(this.#held.released, firstRetainedOf(log)),
+      grace,
+      batches,
+      changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,
+      terms: terms === this.#terms ? undefined : terms,
+      confirmed: confirmed === this.#confirmed ? undefined : confirmed,
+    });
+    this.#longCallStartMs = undefined;
+    this.next = next;
+    this.revision = revision;
+    this.#terms = terms;
+    this.#confirmed = confirmed;
+    this.#first = first;
+    this.#hasGrace = grace !== undefined;
+  }
+
+  close(): void {
+    this.#state.collectors.delete(this.#changes);
+    this.#reader?.close();
+  }
+
+  /**
+   * Includes hidden records unless the follower refuses them. A log has no holes, so a gap in their place makes the
+   * follower delete all its older records.
+   */
+  #openReader(): LogReader {
+    const { repairs } = this.#held;
+    return this.#skipsHidden ? repairs.read(this.next) : repairs.readKept(this.next);
+  }
+
+  #beginCall(hasLongTimeout: boolean): ReplicationPeer {
+    if (hasLongTimeout) this.#longCallStartMs = this.#parts.clock.now();
+    return this.#parts.peer(this.node.name, hasLongTimeout ? longTimeoutMs : responseTimeoutMs);
+  }
+}

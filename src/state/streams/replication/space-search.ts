@@ -1,0 +1,98 @@
+import { replicasOfTerm } from '../machine/term-history.js';
+import type { ReplicationParts } from './replication-context.js';
+import { isDiskError } from './disk-monitor.js';
+import type { HeldStream } from './held-stream.js';
+
+/**
+ * Lifetime of a search result. The log calls `mayDrop` every 5 seconds while its disk is nearly full, so one result
+ * serves the next two calls.
+ */
+const resultAgeMaxMs = 12_000;
+/** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
+const replicaWaitMsMax = 600_000;
+
+/** The complete followers, and those among them that may become the leader. */
+interface Followers {
+  readonly complete: readonly string[];
+  readonly able: readonly string[];
+}
+
+/** The result of querying the other replicas for free space. */
+interface SearchResult {
+  readonly atMs: number;
+  /** A complete follower with free space. */
+  readonly target: string | undefined;
+  /** True if a replica did not respond, or has space but is not complete yet. */
+  readonly isOpen: boolean;
+}
+
+/**
+ * Searches for a follower with free space before a leader drops records for its own full disk. Readers and new
+ * followers get only what the leader has, so those records would be lost although another disk still has them.
+ */
+export class SpaceSearch {
+  readonly #held: HeldStream;
+  readonly #parts: ReplicationParts;
+  readonly #listFollowers: () => Followers;
+  #result: SearchResult | undefined;
+  #openSinceMs: number | undefined;
+  #isSearching = false;
+
+  constructor(held: HeldStream, parts: ReplicationParts, listFollowers: () => Followers) {
+    this.#held = held;
+    this.#parts = parts;
+    this.#listFollowers = listFollowers;
+  }
+
+  /** The follower to which the leader should hand over. */
+  get target(): string | undefined {
+    const target = this.#findResult()?.target;
+    return target !== undefined && this.#listFollowers().able.includes(target) ? target : undefined;
+  }
+
+  /**
+   * Decides whether the log may drop records, and starts a new search; see `LogOptions.mayDrop`. A disk that already
+   * refuses records (`isFull`) does not wait for offline replicas.
+   */
+  mayDrop(isFull: boolean): boolean {
+    const result = this.#findResult();
+    if (!this.#isSearching) void this.#search();
+    if (result === undefined || result.target !== undefined) return false;
+    const nowMs = this.#parts.clock.now();
+    this.#openSinceMs = result.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
+    return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= replicaWaitMsMax;
+  }
+
+  #findResult(): SearchResult | undefined {
+    const result = this.#result;
+    return result !== undefined && this.#parts.clock.now() - result.atMs < resultAgeMaxMs ? result : undefined;
+  }
+
+  async #search(): Promise<void> {
+    const { self, clock } = this.#parts;
+    const { complete, able } = this.#listFollowers();
+    const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
+    const partners = last === undefined ? [] : replicasOfTerm(last);
+    const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
+    this.#isSearching = true;
+    const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
+    const target = able.find((_, index) => spaces[index] === true);
+    this.#result = { atMs: clock.now(), target, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
+    this.#isSearching = false;
+  }
+
+  /** Resolves with `undefined` if the query fails for a reason other than the node's disk. */
+  async #hasSpace(node: string): Promise<boolean | undefined> {
+    const { dataNodes, peer, logger } = this.#parts;
+    const { stream, id } = this.#held.row;
+    // Earlier releases do not support this query.
+    if (dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) return false;
+    try {
+      await peer(node).tryDisk({ stream, id, needsRoom: true });
+      return true;
+    } catch (error) {
+      logger.debug('a stream cannot move to its replica', { stream, error });
+      return isDiskError(error) ? false : undefined;
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * The rules by which a replica decides whether to take over a stream. For a strict stream, `StrictEntry` makes the
+ * final decision.
+ */
+import type { Logger } from '../../../base/logger.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
+import type { OtherReplicas } from './other-replicas.js';
+
+/** A replica's knowledge of its own state. */
+export interface Standing {
+  readonly held: HeldStream;
+  /** True if the replica was a complete follower at its last update. */
+  readonly hasAll: boolean;
+  /** True if the replica stepped down because of its disk, and has stored nothing since. */
+  readonly hasDiskFailed: boolean;
+  /** True while the replica still waits for the other nodes of its last term. */
+  readonly mayWait: boolean;
+}
+
+/** True if this node should try to take over. With `isPatient`, all nodes must have responded. */
+export function isNextLeader(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
+  if (others.hasLeader || (standing.hasDiskFailed && standing.mayWait)) return false;
+  // A node that does not respond may have more records, or be taking over. The wait is limited, because a node whose
+  // disk hangs stays a member and never responds.
+  if (isPatient && !others.hasAllResponses) return false;
+  return standing.held.row.definition.strict === true || isBest(standing, others, logger);
+}
+
+/**
+ * The election rule of a stream that is not strict. False while this node waits for the other nodes of its last term.
+ */
+function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
+  const { ids, offline, higherRanked } = others;
+  // Corruption may have destroyed the terms that name the other replicas.
+  if (mayWait && held.isDamaged && ids.length === 0) return false;
+  if (higherRanked.length > 0) return false;
+  if (hasAll || offline.length === 0) return true;
+  if (mayWait) return false;
+  const message = 'a stream continues without a node that may have more records; they are added when it is back';
+  logger.warn(message, { stream: held.row.stream, node: offline.join(', ') });
+  return true;
+}
+
+/** True if this node is an in-sync follower, and another node could replace it. */
+export function isReplaceableFollower(
+  { stream, format }: HeldRow,
+  { self, directory, dataNodes }: ReplicationParts,
+): boolean {
+  const place = directory.find(stream);
+  if (place?.present !== true || place.copies?.includes(self) !== true) return false;
+  return dataNodes().some(({ name, isLeaving, isCurrent }) => {
+    return name !== place.home && !isLeaving && (isCurrent || format === 1);
+  });
+}
+
+/**
+ * True if a follower should replace an unresponsive leader that is still a member. Only the registry can fence that
+ * leader, so the stream must be strict. A stream that records topics is excluded, because it would lose the events that
+ * are in flight to that leader.
+ */
+export function shouldDepose(
+  leader: string,
+  { row, isProven }: HeldStream,
+  { degraded, directory }: ReplicationParts,
+): boolean {
+  const { strict, topics } = row.definition;
+  if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
+  // If only the old leader has work that needs the stream, the stream would move straight back.
+  return directory.isPreferredLeader(row.stream) || !directory.findPreferredLeaders(row.stream).includes(leader);
+}
+
+/** True if this node may be missing confirmed records when it takes over, which sets `Term.isDoubtful`. */
+export function mayMissRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
+  const isAlone = ids.length === 0 || missing.length > 0;
+  return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));
+}

@@ -1,0 +1,583 @@
+import { invariant } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { classifyFailure } from '../../../base/failures.js';
+import { firstRetainedOf } from '../../../io/storage/hidden-records.js';
+import { addTerm, findFork, restoreLostTerms, type Candidate } from '../machine/term-history.js';
+import type { StreamDefinition } from '../api.js';
+import { partitionOf } from '../replication-settings.js';
+import { isSpare, type StreamPlace } from '../stream-directory.js';
+import { ReplicatedLeader } from './replicated-leader.js';
+import { type ReplicationParts, updateBytes } from './replication-context.js';
+import type {
+  CheckedRange,
+  ReplicationRequest,
+  ReplicationStart,
+  ReplicationUpdate,
+  HeldRecords,
+  ReplicaStatus,
+  LeaderStatus,
+  RecordingEnd,
+  Removal,
+  RemovalNote,
+  StandbyRequest,
+} from './replication-peer.js';
+import { idleMs } from './replication-policy.js';
+import type { SequenceRange } from './corruption.js';
+import { BackgroundCheck, SuccessorCheck } from './corruption-checks.js';
+import { isDiskError, isDiskFull } from './disk-monitor.js';
+import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
+import { logDisagreement } from './log-disagreement.js';
+import { queryOtherReplicas } from './other-replicas.js';
+import { Standby } from './recording-handover.js';
+import { chooseNotes, type RemovedStreams } from './removed-streams.js';
+import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.js';
+import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
+import { discardTail } from './tail.js';
+
+/** How long a node that may be missing records waits for the other nodes of its last term before it takes over. */
+const partnerWaitMs = 10_000;
+/** How long a replica of a strict stream that has all confirmed records still defers to another replica. */
+const deferMs = 2000;
+/**
+ * How long a replica waits for a new leader that the registry already names to start. It is shorter than the wait in
+ * `#mayDrop`.
+ */
+const registeredLeaderWaitMs = 15_000;
+
+/**
+ * A follower's session with the leader (`home`) whose updates it accepts. `isNew` is true until the first update is
+ * stored.
+ */
+interface Session {
+  readonly id: string;
+  readonly home: string;
+  isNew: boolean;
+}
+
+/**
+ * The role of this node in one replicated stream. `ReplicatedStreams` routes the calls of other nodes to it, and calls
+ * `look` periodically, which compares the role with the directory and corrects it. See docs/internals/replication.md.
+ *
+ * - *waiting*: the node has records, but neither `#leader` nor `#session`. If the stream has no leader, it queries the
+ *   other nodes and may take over. If the stream has enough other replicas, it deletes its files.
+ * - *follower*: it stores the updates of `#session`.
+ * - *leader*: `#leader` serves the stream, until it is outranked or must hand over.
+ * - *ended*: the replica was stopped or deleted, and rejects further steps.
+ *
+ * Invariants:
+ * - *Steps*, which change the role or the files, run one at a time.
+ * - A leader has no session, and never truncates its log or gives up its files.
+ * - A follower rejects updates of earlier sessions, so a deposed leader gets no confirmation.
+ * - A follower's log is a prefix of the leader's before a session begins.
+ */
+export class StreamReplica {
+  readonly backgroundCheck: BackgroundCheck;
+  readonly #successorCheck: SuccessorCheck;
+  readonly #held: HeldStream;
+  readonly #parts: ReplicationParts;
+  readonly #entry: StrictEntry;
+  readonly #removed: RemovedStreams;
+  readonly #onDeleted: () => void;
+  #leader: ReplicatedLeader | undefined;
+  #session: Session | undefined;
+  /** Buffers events while the leader hands the recording of topics over to this node. */
+  #standby: Standby | undefined;
+  /** Tail of the queue of steps. It never rejects. */
+  #steps: Promise<unknown> = Promise.resolve();
+  /**
+   * Until this time, the node does not take over while another node of its last term is offline. 0 while it is a
+   * complete follower.
+   */
+  #waitsUntilMs: number;
+  #updatedAtMs = Number.NEGATIVE_INFINITY;
+  /** When this node first saw that the stream has no leader. */
+  #vacantSinceMs: number | undefined;
+  /**
+   * True if this node failed as the leader because of its disk, and has stored nothing since. The other replicas must
+   * not wait for it.
+   */
+  #hasDiskFailed = false;
+  /**
+   * True while the log is being reopened after a disk failure. That may hang and block all steps, so `follow` rejects
+   * immediately.
+   */
+  #isHanging = false;
+  /** The node to which this one has handed the stream over. Set until the stream has a leader again. */
+  #successor: string | undefined;
+  #isCheckingRole = false;
+  #isEnded = false;
+  #isRemoved = false;
+  /** The last logged reason why the stream has no leader, so that it is not logged again. */
+  #lastReason = '';
+
+  constructor(row: HeldRow, parts: ReplicationParts, removed: RemovedStreams, onDeleted: () => void) {
+    this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
+    this.backgroundCheck = new BackgroundCheck(this.#held, parts);
+    this.#successorCheck = new SuccessorCheck(this.#held, parts);
+    this.#parts = parts;
+    this.#removed = removed;
+    this.#onDeleted = onDeleted;
+    this.#entry = new StrictEntry(row.stream, parts);
+    this.#waitsUntilMs = parts.clock.now() + partnerWaitMs;
+  }
+
+  get row(): HeldRow {
+    return this.#held.row;
+  }
+
+  /** Set while this node is the leader. */
+  get leader(): ReplicatedLeader | undefined {
+    return this.#leader;
+  }
+
+  /**
+   * True while a graceful shutdown of this node would make receipts wait for a new follower, and another node could
+   * still become one beforehand.
+   */
+  get isNeeded(): boolean {
+    return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableFollower(this.row, this.#parts);
+  }
+
+  status(): ReplicaStatus {
+    const { id, holder: replica, terms } = this.row;
+    const [lastTerm, isStopping] = [terms.at(-1)?.number, this.#isEnded];
+    if (isStopping || this.#hasDiskFailed) return { kind: 'none', isFailing: true, isStopping, lastTerm };
+    const { history, isDamaged, isProven } = this.#held;
+    return this.#leader === undefined
+      ? { kind: 'holder', id, holder: replica, isDamaged, isProven, successor: this.#successor, ...history }
+      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.followerNames, ...history };
+  }
+
+  /**
+   * Serves `ReplicationPeer.read`. It bypasses the queue of steps, because a step of this node may be waiting for the caller.
+   */
+  read(range: SequenceRange): Promise<HeldRecords> {
+    return this.#held.read(range);
+  }
+
+  /** Serves `ReplicationPeer.check`. */
+  check(range: SequenceRange): Promise<CheckedRange> {
+    return this.#held.repairs.check(range, 8 * updateBytes);
+  }
+
+  /** Makes this node the first leader. */
+  create(): Promise<void> {
+    return this.#step(async () => {
+      await this.#held.save({});
+      try {
+        await this.#takeOver();
+      } catch (error) {
+        // The registry may have recorded this node although its response was lost. Keep the replica in that case, so
+        // that the next `look` continues.
+        const isUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
+        if (!isUnknown && this.row.terms.length === 0) await this.#delete();
+        throw error;
+      }
+    });
+  }
+
+  /** Makes this node the leader of a stream that it has hosted without replication so far. `replace` stores the row. */
+  adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
+    // Queue this outside `#step`, because the log must not be opened before the row is replaced.
+    const replaced = this.#steps.then(() => replace(this.#held));
+    this.#steps = replaced.catch(() => void (this.#isEnded = true));
+    const hosted = this.#step(() => this.#takeOver()).catch((error: unknown) => {
+      // The next `look` retries the takeover.
+      if (!this.#isEnded && this.#leader === undefined) this.#parts.directory.withdraw(this.row.stream);
+      throw error;
+    });
+    return Promise.all([replaced, hosted]).then(() => undefined);
+  }
+
+  /** Compares the role of this node with the directory, and corrects it. Never rejects: the next call retries. */
+  async look(): Promise<void> {
+    this.#leader?.tick();
+    const isSettled = this.#isSettled();
+    if (isSettled) this.#endVacancy();
+    if (isSettled || this.#isCheckingRole) return;
+    this.#isCheckingRole = true;
+    try {
+      await this.#step(() => this.#correctRole());
+      this.#lastReason = '';
+    } catch (error) {
+      if (!this.#isEnded) this.#lastReason = logDisagreement(this.row.stream, error, this.#lastReason, this.#parts);
+    }
+    this.#isCheckingRole = false;
+  }
+
+  /** Serves `ReplicationPeer.open`: aligns the log with the leader's, and begins a session. */
+  follow({ home: leader, session, format, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
+    if (this.#isHanging) {
+      return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
+    }
+    return this.#step(async () => {
+      const place = this.#parts.directory.find(metadata.stream);
+      if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
+      await this.#stepDown();
+      const found = this.#strict?.readAhead();
+      if (this.#held.hasMissingFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
+      if (!(await this.#held.follow(metadata, format))) {
+        // Both sides of a partition defined the stream. The leader now has all records of this one.
+        await this.#delete();
+        throw this.#refusal();
+      }
+      this.#standby?.stop();
+      this.#endVacancy();
+      this.#session = { id: session, home: leader, isNew: true };
+      const start = { next: this.#held.log.next, holder: this.row.holder, run: this.#held.run };
+      return this.#parts.local.owners?.isDiskLow() === true ? { ...start, skipsHidden: true } : start;
+    });
+  }
+
+  /** Serves `ReplicationPeer.update`. */
+  update(update: ReplicationUpdate): Promise<void> {
+    return this.#step(async () => {
+      const session = this.#session;
+      // A deposed leader has an earlier session, and must not get a confirmation.
+      if (session?.id !== update.session || this.#held.hasMissingFiles) throw this.#refusal();
+      invariant(this.#leader === undefined, 'that a leader takes no update of another one');
+      await this.#held.apply(update, session.isNew);
+      if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
+      session.isNew = false;
+      this.#updatedAtMs = this.#parts.clock.now();
+      this.#hasDiskFailed = false;
+      this.#waitsUntilMs = this.#held.noteIfComplete() ? 0 : this.#parts.clock.now() + partnerWaitMs;
+    });
+  }
+
+  /** Serves `ReplicationPeer.tryDisk`. */
+  tryDisk(needsSpace: boolean): Promise<void> {
+    return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
+  }
+
+  /** Serves `ReplicationPeer.standBy`. */
+  async standBy(request: StandbyRequest): Promise<void> {
+    const { topics } = this.row.definition;
+    if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
+    this.#standby?.stop();
+    const stream = partitionOf(this.row.definition)?.group ?? request.stream;
+    this.#standby = new Standby({ ...request, stream }, topics, this.#parts);
+    await this.#standby.ready();
+  }
+
+  /** Serves `ReplicationPeer.endRecording`. */
+  async endRecording(end: RecordingEnd): Promise<void> {
+    if (this.#standby?.isEnded !== false) throw this.#refusal();
+    await this.#standby.complete(end);
+  }
+
+  /**
+   * Reopens the stream with a new definition. The leader keeps its claim in the directory meanwhile, so nobody takes
+   * over.
+   */
+  redefine(definition: StreamDefinition): Promise<void> {
+    return this.#step(() => this.#redefine(definition));
+  }
+
+  /**
+   * True if the stream has no leader and cannot get one here: the local disk is too full for a takeover, or the stream
+   * is strict and unknown to the registry.
+   */
+  async isOrphan(): Promise<boolean> {
+    const isStuck =
+      (await isDiskFull(this.#parts.readHeadroom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
+    return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
+  }
+
+  /**
+   * Deletes the stream on this node. Without a `note` from another node, also deletes its registry entry. It does not
+   * open the log, because the disk may refuse that.
+   */
+  remove(note?: RemovalNote): Promise<void> {
+    return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(note)));
+  }
+
+  /** Serves `ReplicationPeer.dropLate`. Resolves with false if the stream continues. */
+  removeLate({ id, ...note }: Removal): Promise<boolean> {
+    return this.#step(async () => {
+      if (id !== this.row.id) throw this.#refusal();
+      await this.#removeUnlessInUse([note]);
+      if (this.#leader !== undefined) await this.#redefine(this.row.definition);
+      return this.#isRemoved;
+    });
+  }
+
+  /** Deletes a removed stream on this node. No other step may be running. */
+  discard(note?: RemovalNote): Promise<void> {
+    this.#isEnded = this.#isRemoved = true;
+    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    this.#onDeleted();
+    this.#removed.addHeld(this.row, note);
+    return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
+  }
+
+  /**
+   * Shuts down gracefully. A leader hands over its recording and drains, so that a follower can take over immediately.
+   */
+  async stop(): Promise<void> {
+    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
+    await this.#leader?.handOverRecording();
+    await this.#leader?.drain(error);
+    this.#isEnded = true;
+    await this.#steps;
+    this.#leave(error);
+    await this.#held.markStopped();
+    await this.#held.close();
+  }
+
+  get #strict(): StrictEntry | undefined {
+    return this.row.definition.strict === true ? this.#entry : undefined;
+  }
+
+  #step<T>(run: () => Promise<T>): Promise<T> {
+    return this.#serialize(async () => {
+      this.#checkOpen();
+      await this.#held.open();
+      return run();
+    });
+  }
+
+  #serialize<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#steps.then(run);
+    // Keep the queue alive. The caller gets the error from `result`.
+    this.#steps = result.catch(() => undefined);
+    return result;
+  }
+
+  async #redefine(definition: StreamDefinition): Promise<void> {
+    const leader = this.#leader;
+    if (leader === undefined) throw this.#refusal();
+    const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
+    const { row } = this;
+    const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
+    // Use the registry first, so that the stream stays unchanged if it is unreachable.
+    if (isStrict && !wasStrict) await this.#entry.listAlone(row);
+    else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
+    await leader.drain(error);
+    leader.stop(error);
+    try {
+      // A follower that misses the change must not take over.
+      if (wasStrict && !isStrict) await this.#entry.listAlone(row);
+      await this.#held.save({ definition, ...describeChange(row, definition) });
+      await this.#takeOver();
+    } catch (cause) {
+      this.#leave(error);
+      throw cause;
+    }
+    if (wasStrict && !isStrict) await this.#entry.delete(row.id);
+  }
+
+  /** True if the role of this node matches the directory, so that `look` has nothing to do. */
+  #isSettled(): boolean {
+    const { self, directory } = this.#parts;
+    const place = directory.find(this.row.stream);
+    if (place?.present !== true) return false;
+    const leader = this.#leader;
+    if (leader !== undefined) return place.home === self && !leader.mustStepDown;
+    if (this.#shouldDepose(place)) return false;
+    return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.hasMissingFiles;
+  }
+
+  #shouldDepose({ home: leader }: StreamPlace): boolean {
+    return this.#parts.clock.now() - this.#updatedAtMs <= idleMs && shouldDepose(leader, this.#held, this.#parts);
+  }
+
+  async #correctRole(): Promise<void> {
+    if (this.#isSettled()) return;
+    if (this.#leader !== undefined) this.#successor = await this.#leader.prepareHandover();
+    await this.#stepDown();
+    const place = this.#parts.directory.find(this.row.stream);
+    const isOlder = place?.present === true && this.#held.isOlderThan(place);
+    if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
+      await this.#runElection(isOlder);
+      return;
+    }
+    if (this.#shouldDepose(place)) {
+      if (await this.#entry.isListed(this.row)) await this.#runElection(false, place.home);
+      return;
+    }
+    this.#endVacancy();
+    const status = await this.#align(place.home);
+    if (status !== undefined) await this.#discardFiles(place.home, status);
+  }
+
+  /**
+   * Discards the local files of a node that has lost some or is no longer needed. It may have records that the current
+   * replicas cannot read, so those are checked first.
+   */
+  async #discardFiles(leader: string, status: LeaderStatus): Promise<void> {
+    invariant(this.#leader === undefined, 'that a leader keeps its files');
+    const term = status.terms.at(-1)?.id;
+    if (this.#held.hasMissingFiles) {
+      this.#session = undefined;
+      if (await this.#successorCheck.step(term, [leader])) await this.#held.restartAsNewReplica();
+    } else if (status.copy !== undefined && isSpare(this.#parts.self, status)) {
+      const replicas = [leader, ...(status.copies ?? [status.copy])];
+      if (await this.#successorCheck.step(term, replicas)) await this.#delete();
+    }
+  }
+
+  /** Runs the election, and takes over if this node wins. The unresponsive leader `unresponsive` is not queried. */
+  async #runElection(isOlder: boolean, unresponsive?: string): Promise<void> {
+    const { clock } = this.#parts;
+    const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
+    const sinceMs = (this.#vacantSinceMs ??= clock.now());
+    const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
+    this.#entry.review(others);
+    if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
+    const { isProven, stoppedRun, history } = this.#held;
+    const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
+    if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
+    const awaitsEntered = clock.now() < sinceMs + registeredLeaderWaitMs;
+    try {
+      await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
+    } catch (error) {
+      // Report a failed disk, so that the others do not wait for this node. After a restart they continue as if it were
+      // offline, which needs two of them.
+      if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#markDiskFailed();
+      throw error;
+    }
+  }
+
+  /**
+   * True if the announced leader has missed that the stream became strict. That leader must step down, so that records
+   * keep their sequences.
+   */
+  async #outranks({ definition }: StreamPlace): Promise<boolean> {
+    return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
+  }
+
+  /**
+   * Decides whether a nearly full disk may drop records. Without a leader, a replica with free space takes over within
+   * `partnerWaitMs`. If none does, only dropping records gives the stream a leader again.
+   */
+  #mayDrop(isFull: boolean): boolean {
+    const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
+    return this.#leader?.space.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
+  }
+
+  #endVacancy(): void {
+    this.#vacantSinceMs = this.#successor = undefined;
+  }
+
+  #markDiskFailed(): void {
+    this.#hasDiskFailed = true;
+    this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
+  }
+
+  get #candidate(): Candidate {
+    const { isDamaged, history } = this.#held;
+    return { node: this.#parts.self, isDamaged, successor: this.#successor, ...history };
+  }
+
+  get #standing(): Standing {
+    const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
+    return { held: this.#held, hasAll: this.#waitsUntilMs === 0, hasDiskFailed: this.#hasDiskFailed, mayWait };
+  }
+
+  async #takeOver(succession?: Succession): Promise<void> {
+    invariant(this.#leader?.confirmations.isEnded !== false, 'that a leadership ends before the next one begins');
+    const { self, newId, logger } = this.#parts;
+    const held = this.#held;
+    this.#session = undefined;
+    const id = newId();
+    const strict = this.#strict;
+    const entered = await strict?.takeOver(this.row, id, succession);
+    if (strict !== undefined && entered === undefined) return;
+    const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
+    await this.#held.reopenIntact();
+    const isDoubtful =
+      entered?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
+    const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
+    const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
+    await held.save({ terms, mended: this.#parts.store.damageId });
+    held.noteTakeOver();
+    this.#hasDiskFailed = false;
+    this.#endVacancy();
+    // oxlint-disable-next-line typescript/no-unnecessary-condition -- the compiler ignores what can run during the awaits
+    invariant(this.#session === undefined, 'no session of an earlier leader after a takeover');
+    this.#leader = new ReplicatedLeader(held, term, this.#strict, this.#parts);
+    await this.#leader.start(this.#standby);
+    logger.info('this node is the leader of a stream now', { stream: this.row.stream, term: number });
+  }
+
+  async #stepDown(): Promise<void> {
+    if (this.#leader === undefined) return;
+    this.#hasDiskFailed = this.#leader.mustHandOver;
+    if (this.#hasDiskFailed) {
+      const message = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
+      this.#parts.logger.error(message, { stream: this.row.stream });
+    }
+    this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its leader`));
+    this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
+    this.#isHanging = this.#hasDiskFailed;
+    try {
+      await this.#held.reopenIntact();
+    } finally {
+      this.#isHanging = false;
+    }
+  }
+
+  #leave(error: ClusterError): void {
+    const leader = this.#leader;
+    this.#leader = undefined;
+    this.#standby?.stop();
+    this.#entry.clearWarning();
+    leader?.stop(error);
+    if (leader !== undefined) this.#parts.directory.withdraw(this.row.stream);
+  }
+
+  /**
+   * Truncates the local log to a prefix of the leader's log. Resolves with `undefined` if that node is not the leader,
+   * if its stream was removed, or if the local files were deleted.
+   */
+  async #align(leader: string, found?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
+    const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
+    if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
+    if (status.kind !== 'home' || this.#removed.notifyIfRemoved(leader, this.row.stream, status.id)) return undefined;
+    if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, found);
+    else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
+    this.#entry.clearWarning();
+    this.#held.wasLeader = false;
+    const { history } = this.#held;
+    const fork = findFork(restoreLostTerms(this.#candidate, status), status);
+    if (fork >= history.next) return status;
+    this.#session = undefined;
+    invariant(this.#leader === undefined, 'that a leader never cuts its log');
+    const handover = { home: leader, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
+    if (await discardTail(this.#held, handover, this.#parts)) return status;
+    await this.#delete();
+    return undefined;
+  }
+
+  readonly #checkOpen = (): void => {
+    if (this.#isEnded) throw this.#refusal();
+  };
+
+  async #removeUnlessInUse(notes: readonly RemovalNote[]): Promise<void> {
+    this.#checkOpen();
+    if (!(await this.#removed.keepIfInUse(this.#held, notes, this.#leader !== undefined))) await this.#remove(notes[0]);
+  }
+
+  async #remove(note?: RemovalNote): Promise<void> {
+    this.#checkOpen();
+    const isFirst = note === undefined;
+    // `hasEntered` covers a replica with a full disk, which registers itself in the registry and then fails to take
+    // over.
+    if (isFirst || this.#entry.hasEntered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
+    await this.discard(note);
+  }
+
+  /** Deletes the local replica. The stream continues on other nodes. */
+  async #delete(): Promise<void> {
+    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    await this.#held.delete();
+    this.#isEnded = true;
+    this.#onDeleted();
+  }
+
+  #refusal(): ClusterError {
+    const message = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this leader`;
+    return new ClusterError('unavailable', message);
+  }
+}

@@ -1,0 +1,542 @@
+import { invariant } from '../../../base/assert.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
+import { lostNodePath } from '../../registry/api/lost-nodes.js';
+import { strictStreamsPath } from '../api/strict-replicas.js';
+import { replicasOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
+import type { ReplicationParts } from './replication-context.js';
+import type { SequenceRange } from './corruption.js';
+import type { HeldRow } from './held-stream.js';
+import type { OtherReplicas } from './other-replicas.js';
+
+/** The registry entry of a strict stream; see docs/reference/formats.md. */
+interface Entry {
+  readonly format: 1;
+  readonly id: string;
+  /** The leader. */
+  readonly home: string;
+  /** The id of the term with which the leader took over. */
+  readonly term: string;
+  /** The ids of the in-sync replicas, which have every confirmed record. */
+  readonly holders: readonly string[];
+  /** The node of each replica id. Earlier releases omit it. */
+  readonly nodes?: Readonly<Record<string, string>> | undefined;
+  /** The `HeldStream.run` in which each replica was listed. A leader of an earlier release drops them when it takes over. */
+  readonly runs?: Readonly<Record<string, string>> | undefined;
+  /** Set while the leader has not listed its followers yet, and so has issued no receipt. */
+  readonly isIdle?: true | undefined;
+  /**
+   * Set once a leader has seen `largeClusterNodes` nodes. It is stored because a starting node cannot know how many are
+   * offline.
+   */
+  readonly isLargeCluster?: true | undefined;
+  /**
+   * Offset that is added to the revision to give a term number, because the revisions of a new registry start at 1
+   * again.
+   */
+  readonly base?: number;
+}
+
+/** The entry, if there is one, and its revision. */
+export interface FoundEntry {
+  readonly entry: Entry | undefined;
+  readonly revision: number;
+}
+
+/**
+ * How long a new leader uses the entry that it has written without reading it again. In a new registry, another entry
+ * could have the same revision.
+ */
+const entryCacheMs = 1000;
+
+/** A replica with the name of its node. */
+interface NamedReplica {
+  readonly name: string;
+  readonly holder: string;
+  readonly run?: string;
+}
+
+/** The inputs of the decision whether this node may take over from another leader. */
+export interface Succession {
+  readonly others: OtherReplicas;
+  /** True if the current leader has a younger stream of the same name. */
+  readonly isOlder: boolean;
+  /** The terms and the end of this node's log. */
+  readonly history: TermHistory;
+  /**
+   * True if this replica has had every confirmed record at some time since its start. Its disk is then neither restored
+   * nor truncated.
+   */
+  readonly isProven: boolean;
+  /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
+  readonly stoppedRun: string | undefined;
+  /** True while this node still defers to a higher-ranked replica that has no more records than itself. */
+  readonly isPatient: boolean;
+  /** True while this node still waits for a replica that has registered itself as the leader to start. */
+  readonly awaitsEntered: boolean;
+  /** The entry from `StrictEntry.readAhead`. The write fails if the entry has changed since. */
+  readonly found: Promise<FoundEntry> | undefined;
+}
+
+/** The result of registering a node as the leader of a strict stream. */
+export interface Admission {
+  /** The number of the new leader's term. */
+  readonly number: number;
+  /** True if the leader continues without nodes that may have more confirmed records. */
+  readonly isDoubtful: boolean;
+}
+
+/**
+ * The registry entry of one strict stream, which keeps the stream from having two histories. The entry names the leader
+ * and lists the in-sync replicas. A candidate calls `takeOver`, a leader calls `list` when its followers change, and a
+ * follower calls `checkLeader` before it follows.
+ *
+ * Safety needs no clock:
+ * - A receipt needs all listed replicas.
+ * - Only a listed replica takes over.
+ * - The entry changes only by compare-and-set.
+ *
+ * Most of the code handles the cases in which the list is not enough. A listed replica may have been restored from a
+ * backup, so one that is not *proven* (see `Succession.isProven`) needs the responses of others. A new registry has no
+ * entry, so the nodes that may have records must respond. A candidate that has to wait raises a warning with advice. An
+ * operator can end the wait by declaring nodes lost, which makes the new term doubtful.
+ */
+export class StrictEntry {
+  readonly #parts: ReplicationParts;
+  readonly #stream: string;
+  readonly #path: string;
+  #clearWarning: (() => void) | undefined;
+  /** The ids of the other replicas at the time when the warning was raised. */
+  #reportedIds = '';
+  /** The entry that `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
+  #registered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
+
+  constructor(stream: string, parts: ReplicationParts) {
+    this.#parts = parts;
+    this.#stream = stream;
+    this.#path = pathOf(stream);
+  }
+
+  /** True from a `takeOver` until the next `list`. */
+  get hasEntered(): boolean {
+    return this.#registered !== undefined;
+  }
+
+  /**
+   * Registers this node as the leader. Resolves with `undefined` if it must defer to another replica, and rejects if it
+   * may be missing confirmed records.
+   */
+  async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
+    const { id, holder: replica, terms } = row;
+    const { self, clock } = this.#parts;
+    const { entry: found, revision } = await this.#readFor(given);
+    const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
+    const succession = given && proveByStop(row, entry, given);
+    if (succession !== undefined && this.#yields(row, entry, succession)) return undefined;
+    const lost = await this.#checkRecords(row, entry, succession);
+    const last = terms.at(-1)?.number ?? 0;
+    const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
+    assertListed(replica, entry, succession, lost);
+    const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
+    const list = { holders: replicas, nodes, runs };
+    const base = entry === undefined ? last : (entry.base ?? 0);
+    const isLargeCluster = this.#findLargeCluster(found);
+    const own: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
+    const untilMs = clock.now() + entryCacheMs;
+    const written = await this.#write(own, revision);
+    this.#registered = { entry: own, revision: written, untilMs };
+    this.clearWarning();
+    const isDoubtful = this.#reportPossibleLoss(lost, entry, succession);
+    return { number: Math.max(base + written, last + 1), isDoubtful };
+  }
+
+  /**
+   * Starts reading the entry, so that this overlaps with the queries to other nodes. Writers wait for both. Only a
+   * caller that awaits the result gets its error.
+   */
+  readAhead(): Promise<FoundEntry> {
+    const found = this.#read();
+    found.catch(() => undefined);
+    return found;
+  }
+
+  /**
+   * Lists only this replica, for a stream that becomes strict or stops being strict. Rejects with `conflict` if the
+   * registry names another history.
+   */
+  async listAlone({ id, holder: replica, terms }: HeldRow): Promise<void> {
+    const { self } = this.#parts;
+    const { entry, revision } = await this.#read();
+    // An entry without a term has issued no receipt: its leader failed in the middle of such a change.
+    const isKnown = (term: Term): boolean =>
+      entry?.term === '' ? replicasOfTerm(term).includes(entry.home) : term.id === entry?.term;
+    if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
+      throw new ClusterError(
+        'conflict',
+        `the registry names node ${entry.home} as the leader of stream ${this.#stream}`,
+      );
+    }
+    const list = toList([{ name: self, holder: replica }]);
+    await this.#write({ format: 1, id, term: '', ...entry, home: self, ...list }, revision);
+  }
+
+  async isListed({ id, holder: replica }: HeldRow): Promise<boolean> {
+    const { entry } = await this.#read();
+    return entry?.id === id && entry.holders.includes(replica);
+  }
+
+  /**
+   * Clears the warning about the missing leader. Called when the stream has a leader again, or has ended on this node.
+   */
+  clearWarning(): void {
+    this.#clearWarning?.();
+  }
+
+  /**
+   * Clears the warning if other replicas have responded since it was raised, because its advice could discard their
+   * records.
+   */
+  review({ ids }: OtherReplicas): void {
+    if (ids.join() !== this.#reportedIds) this.clearWarning();
+  }
+
+  /** Warns the operator that records of this node got new sequences, which a strict stream otherwise rules out. */
+  reportMoved(leader: string, { first, next }: SequenceRange): void {
+    const { concerns, self } = this.#parts;
+    concerns.raise({
+      kind: 'lost',
+      subject: `sequences of stream ${this.#stream}`,
+      message: `Node ${leader} continued as the leader although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
+      remedy: `Check the programs that store sequences of this stream or use expect. A restart of node ${self} clears this notice.`,
+    });
+  }
+
+  /** True if the registry has no entry for the stream with this id. */
+  async isUnknown(id: string): Promise<boolean> {
+    return (await this.#read()).entry?.id !== id;
+  }
+
+  /** Replaces the list of in-sync replicas. Returns false if another node has taken over. */
+  async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
+    const entered = this.#registered;
+    this.#registered = undefined;
+    const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
+    const { entry, revision } = isFresh ? entered : await this.#read();
+    if (entry?.term !== term) return false;
+    const isLargeCluster = this.#findLargeCluster(entry);
+    try {
+      await this.#write({ ...entry, ...toList(replicas), isIdle: undefined, isLargeCluster }, revision);
+    } catch (error) {
+      if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, replicas);
+      throw error;
+    }
+    return true;
+  }
+
+  /** True if another node has taken over since this term, or if the registry is a new one. */
+  async isReplaced(term: string): Promise<boolean> {
+    const { entry } = await this.#read();
+    return entry?.term !== term;
+  }
+
+  /** Updates `isLargeCluster` if the cluster has grown since the last write. Returns false if `isReplaced` is true. */
+  async refresh(term: string): Promise<boolean> {
+    const { entry, revision } = await this.#read();
+    if (entry?.term !== term) return false;
+    const isLargeCluster = this.#findLargeCluster(entry);
+    if (isLargeCluster !== entry.isLargeCluster) await this.#write({ ...entry, isLargeCluster }, revision);
+    return true;
+  }
+
+  /** Rejects unless the registry names `leader`, with one of these terms. */
+  async checkLeader(leader: string, terms: readonly Term[], found = this.#read()): Promise<void> {
+    const { entry } = await found;
+    if (entry?.home === leader && terms.some(({ id }) => id === entry.term)) return;
+    throw new ClusterError('conflict', `node ${leader} is not the leader of strict stream ${this.#stream} any more`);
+  }
+
+  /** Changes the id of the stream. Resolves with false if the registry has neither the old nor the new id. */
+  async rename(id: string, newId: string): Promise<boolean> {
+    const { entry, revision } = await this.#read();
+    if (entry?.id === id) await this.#write({ ...entry, id: newId }, revision);
+    return entry?.id === id || entry?.id === newId;
+  }
+
+  async delete(id: string): Promise<void> {
+    const { entry, revision } = await this.#read();
+    if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
+  }
+
+  #yields(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
+    return mustYield(row, entry, succession) || this.#isLeaderStarting(row, entry, succession);
+  }
+
+  /**
+   * True while another replica that has registered itself as the leader still has time to start. Busy nodes would
+   * otherwise depose each other repeatedly.
+   */
+  #isLeaderStarting({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
+    if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
+    // The new leader does not respond while it opens its log.
+    if (!others.responded.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
+    return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
+  }
+
+  /**
+   * Throws if this node may be missing confirmed records, unless only nodes that are declared lost can have them.
+   * Returns those nodes.
+   */
+  async #checkRecords(row: HeldRow, entry: Entry | undefined, succession?: Succession): Promise<readonly string[]> {
+    if (entry === undefined && row.terms.length === 0) return [];
+    if (succession === undefined) return this.#checkWithoutElection(row, entry);
+    const { others } = succession;
+    if (entry === undefined && !others.hasAllResponses) throw this.#refusal('not all nodes answer');
+    const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
+    if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
+    const awaited =
+      entry === undefined ? this.#findAwaitedWithoutEntry(others) : this.#findAwaited(row, entry, succession);
+    if (awaited.length === 0 && !isUnlisted) return [];
+    const lost = await findLost(this.#parts.registry, awaited);
+    if (lost.length > 0 && lost.length === awaited.length && !hasHigherRanked(row, entry, others)) return lost;
+    const absent = awaited.filter((node) => !lost.includes(node));
+    throw this.#reportWaiting(row, absent, others);
+  }
+
+  /**
+   * Returns the nodes to wait for when the registry is new and has no entry.
+   *
+   * A node that responds without its replica has lost its disk, and may have continued the stream with a node that is
+   * now offline. It is therefore skipped only if two replicas of the same term are present, or any two if the options
+   * name exactly as many nodes as are online. Fewer seeds say nothing about who is offline. A live member that has not
+   * reported its records is awaited too, because the local terms may be too old to name it.
+   */
+  #findAwaitedWithoutEntry({ hasPartner, ids, missing, working, accountedFor }: OtherReplicas): readonly string[] {
+    const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
+    const unaccounted = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter(
+      (one) => !accountedFor.includes(one),
+    );
+    const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
+    return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unaccounted])];
+  }
+
+  /** Like `#checkRecords`, without an election: for a node that already is the leader or defines the stream. */
+  async #checkWithoutElection(
+    { holder: replica, terms }: HeldRow,
+    entry: Entry | undefined,
+  ): Promise<readonly string[]> {
+    if (entry === undefined) throw this.#refusal('the registry does not know it');
+    if (entry.holders.includes(replica)) return [];
+    if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes ?? {});
+    throw this.#unlistedError(entry);
+  }
+
+  #unlistedError({ home: leader }: Entry): ClusterError {
+    return this.#refusal(`start node ${leader} or its replica`, { home: leader });
+  }
+
+  /**
+   * Returns the nodes to wait for when the registry has an entry.
+   *
+   * A disk does not show that it was restored, so a listed replica that has just started needs a second one. If that
+   * one has just started too, and the cluster must survive two failures, both may be restored and need the third. The
+   * registry's list decides and not the local terms, because corruption or a restore may have destroyed the newest
+   * terms.
+   */
+  #findAwaited(
+    { holder: replica }: HeldRow,
+    entry: Entry,
+    { others, history, isProven }: Succession,
+  ): readonly string[] {
+    const listed = entry.holders.filter((one) => one !== replica);
+    const named = listed.flatMap((one) => entry.nodes?.[one] ?? []);
+    const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
+    if (!entry.holders.includes(replica)) return nodes;
+    const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
+    if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
+    // A node that responds without its replica has lost its disk, so it is not awaited.
+    const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
+    const shown = listed.filter((id) => others.ids.includes(id));
+    if (shown.length === 0) return unseen;
+    if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
+    // A failing disk is one of the two tolerated failures, so one of the other replicas is intact.
+    return unseen.filter((node) => !others.responded.includes(node));
+  }
+
+  /** The value of `Entry.isLargeCluster` for the next write. */
+  #findLargeCluster(entry: Entry | undefined): true | undefined {
+    return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
+  }
+
+  /**
+   * Raises the warning that the stream waits for nodes, and returns the error. The advice never suggests declaring a
+   * running node lost, or making this replica the leader while a running node may have more records.
+   */
+  #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[], others: OtherReplicas): ClusterError {
+    const { self, concerns, storingMembers } = this.#parts;
+    if (awaited.length === 0) {
+      this.clearWarning();
+      return this.#refusal('another node has more of them');
+    }
+    const offline = awaited.filter((node) => !storingMembers().includes(node));
+    const nodes = (offline.length > 0 ? offline : awaited).join(' and ');
+    const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
+    const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
+    const isShown = (node: string): boolean => offline.includes(node) || others.working.includes(node);
+    const isBest = awaited.every(isShown) && others.ahead.length === 0;
+    const alone = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+    const advice =
+      offline.length === 0
+        ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data directory. If its records are gone for good, stop it and ask again.`
+        : `Start ${nodes} with the old data directory. Declare a node lost only if its directory is gone, and the best replica that is left continues: ` +
+          `scalebus lose ${offline.join('; scalebus lose ')}.`;
+    const remedy = isBest ? advice + alone : advice;
+    this.#reportedIds = others.ids.join();
+    this.#clearWarning = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
+    return new ClusterError('unavailable', `${message} ${remedy}`);
+  }
+
+  #reportDiscarded(lost: readonly string[], succession: Succession | undefined): void {
+    const next = succession?.history.next ?? 1;
+    const { concerns, self, logger } = this.#parts;
+    logger.error('a strict stream continues without nodes that are declared lost', {
+      stream: this.#stream,
+      lost,
+      next,
+    });
+    concerns.raise({
+      kind: 'lost',
+      subject: `end of stream ${this.#stream}`,
+      message: `Node ${lost.join(' and ')} is declared lost. Any records from ${next} on that node ${self} lacked are given up, and new ones get their sequences.`,
+      remedy: `Check the programs that write this stream or store its sequences. A restart of node ${self} clears this notice.`,
+    });
+  }
+
+  /** Raises a warning and returns true if an offline node may have more confirmed records. */
+  #reportPossibleLoss(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
+    if (lost.length > 0) {
+      this.#reportDiscarded(lost, succession);
+      return true;
+    }
+    if (entry !== undefined || succession === undefined) return false;
+    const { others, history } = succession;
+    if (others.hasPartner || others.missing.length === 0) return false;
+    const { concerns, self } = this.#parts;
+    concerns.raise({
+      kind: 'at-risk',
+      subject: `end of stream ${this.#stream}`,
+      message: `Node ${others.missing.join(' and ')} has lost its replica, and the registry is new. Node ${self} continues at record ${history.next}, because no node seems to be down.`,
+      remedy: `If a node is down, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
+    });
+    return true;
+  }
+
+  #readFor(succession: Succession | undefined): Promise<FoundEntry> {
+    return succession?.found ?? this.#read();
+  }
+
+  async #read(): Promise<FoundEntry> {
+    const found = await this.#parts.registry.get(this.#path);
+    if (found === undefined) return { entry: undefined, revision: 0 };
+    const entry: unknown = JSON.parse(found.value);
+    if (isEntry(entry)) return { entry, revision: found.revision };
+    throw new ClusterError('incompatible', `${this.#path} in the registry has an unknown format: update scalebus`);
+  }
+
+  #refusal(reason: string, details?: { readonly home: string }): ClusterError {
+    const message = `strict stream ${this.#stream} needs a node with all its records: ${reason}`;
+    return new ClusterError('unavailable', message, details && { details });
+  }
+
+  #write(entry: Entry, ifRevision: number): Promise<number> {
+    return this.#parts.registry.put(this.#path, JSON.stringify(entry), { ifRevision });
+  }
+}
+
+/** True if the registry lists replicas for a stream, and all their nodes are declared lost. */
+export async function areReplicasLost(registry: ReplicationParts['registry'], stream: string): Promise<boolean> {
+  const found = await registry.get(pathOf(stream));
+  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
+  return isEntry(entry) && isAllLost(registry, entry);
+}
+
+/** Returns a node that the registry lists for a stream, and that is not declared lost. */
+export async function findListedNode(
+  registry: ReplicationParts['registry'],
+  stream: string,
+): Promise<string | undefined> {
+  const found = await registry.get(pathOf(stream));
+  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
+  if (!isEntry(entry)) return undefined;
+  const nodes = [...new Set([entry.home, ...Object.values(entry.nodes ?? {})])];
+  const lost = await findLost(registry, nodes);
+  return nodes.find((node) => !lost.includes(node));
+}
+
+async function isAllLost(
+  registry: ReplicationParts['registry'],
+  { holders: replicas, nodes }: Entry,
+): Promise<boolean> {
+  const names = replicas.flatMap((one) => nodes?.[one] ?? []);
+  return (await findLost(registry, names)).length === replicas.length;
+}
+
+async function findLost(registry: ReplicationParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
+  const marks = await Promise.all(nodes.map((node) => registry.get(lostNodePath(node))));
+  return nodes.filter((_, index) => marks[index] !== undefined);
+}
+
+function pathOf(stream: string): string {
+  return `${strictStreamsPath}/${stream}`;
+}
+
+/**
+ * Marks a replica as proven if its disk is as it was at the end of the run that the registry lists. Every receipt under
+ * that list needed that run, so the disk has every confirmed record. A restored disk names no run or an earlier one.
+ */
+function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
+  const { stoppedRun } = succession;
+  const isIntact = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
+  return isIntact ? { ...succession, isProven: true } : succession;
+}
+
+/**
+ * True if another replica should take over. If that one has no more records than this one, the wait is limited, because
+ * it may be unable to reach the registry.
+ */
+function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
+  if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;
+  const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
+  if (isPatient && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
+  return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
+}
+
+/**
+ * True if a higher-ranked replica can take over. An unlisted replica waits for a listed one, so a listed one must not
+ * wait for it in turn.
+ */
+function hasHigherRanked(row: HeldRow, entry: Entry | undefined, { higherRanked }: OtherReplicas): boolean {
+  if (entry?.holders.includes(row.holder) !== true) return higherRanked.length > 0;
+  return higherRanked.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
+}
+
+function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {
+  const nodes = Object.fromEntries(replicas.map(({ name, holder: replica }) => [replica, name]));
+  const runs = Object.fromEntries(
+    replicas.flatMap(({ holder: replica, run }) => (run === undefined ? [] : [[replica, run]])),
+  );
+  return { holders: replicas.map(({ holder: replica }) => replica), nodes, runs };
+}
+
+function isEntry(entry: unknown): entry is Entry {
+  return typeof entry === 'object' && entry !== null && 'format' in entry && entry.format === 1;
+}
+
+function assertListed(
+  replica: string,
+  entry: Entry | undefined,
+  succession: Succession | undefined,
+  lost: readonly string[],
+): void {
+  if (entry === undefined || succession === undefined || lost.length > 0) return;
+  invariant(entry.holders.includes(replica), 'a listed successor, unless replicas are declared lost');
+}

@@ -1,0 +1,79 @@
+/** Handles the *tail* of a returning replica: the records at the end of its log that the leader does not have. */
+import { invariant } from '../../../base/assert.js';
+import { syncOf } from '../replication-settings.js';
+import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
+import { type ReplicationParts, updateBytes } from './replication-context.js';
+import type { LeaderStatus } from './replication-peer.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
+import { isSameStream } from './other-replicas.js';
+import type { StrictEntry } from './strict-entry.js';
+
+/** The log message for each kind of tail. */
+const tailMessages = {
+  unconfirmed: 'records that never got a receipt were taken back',
+  forked: 'a stream had two leaders; the records of this node were added with new sequences',
+  lost: 'the disk of the leader of a stream had lost records; they were added again from this replica',
+} as const;
+
+/** Determines why the leader does not have this node's records from `fork` on. */
+function classifyTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: number): keyof typeof tailMessages {
+  if (!isSameStream(row, leader)) return 'forked';
+  if (hasLeaderLostTail(own, leader)) return 'lost';
+  const isStrict = row.definition.strict === true && leader.isStrict !== false;
+  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, leader))) return 'forked';
+  return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
+}
+
+/** The leader (`home`) that receives a tail, and the point at which the logs fork. */
+interface Handover {
+  readonly home: string;
+  readonly status: LeaderStatus;
+  readonly fork: number;
+  readonly own: Candidate;
+  readonly strict: StrictEntry | undefined;
+  /** Throws if this replica has ended and must not continue. */
+  readonly check: () => void;
+}
+
+/**
+ * Truncates the tail, after submitting it to the leader if it may have been acknowledged. Resolves with false if the
+ * whole replica must be deleted instead.
+ */
+export async function discardTail(held: HeldStream, handover: Handover, parts: ReplicationParts): Promise<boolean> {
+  const { home: leader, status, fork, own, strict } = handover;
+  const tail = classifyTail(held.row, own, status, fork);
+  // Without `strict`, both sides of a partition issue receipts, so the leader must have such a tail before it is
+  // truncated.
+  if (tail === 'unconfirmed') {
+    invariant(fork >= findConfirmedEnd(own, held.row.confirmed), 'that no confirmed record is taken back');
+  } else await submitTail(held, handover, parts);
+  // A rolled-back record may have replaced an older one of its topic. Only a new replica restores that one.
+  if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
+    // Change the replica id first, because the registry may still list it. After a crash, partly deleted files must not
+    // count as the whole stream.
+    await held.save({ holder: parts.newId() });
+    return false;
+  }
+  await held.truncate(fork);
+  const fields = { stream: held.row.stream, home: leader, from: fork, records: own.next - fork };
+  parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailMessages[tail], fields);
+  if (tail !== 'unconfirmed') strict?.reportMoved(leader, { first: fork, next: own.next });
+  return true;
+}
+
+/** Sends the tail to the leader, which appends the records that it is missing. */
+async function submitTail(held: HeldStream, handover: Handover, { store, peer }: ReplicationParts): Promise<void> {
+  const { log, row, repairs } = held;
+  const { home: leader, status, fork, check } = handover;
+  const consumers = [...store.table(`consumers/${row.stream}`).entries()];
+  const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
+  const reader = repairs.readKept(fork);
+  try {
+    while (reader.position < log.end) {
+      check();
+      await peer(leader).merge({ ...offer, batches: await reader.next(updateBytes) });
+    }
+  } finally {
+    reader.close();
+  }
+}

@@ -1,0 +1,401 @@
+import { must } from '../../../base/assert.js';
+import { ClusterError } from '../../../base/errors.js';
+import { pickRandom } from '../../../base/random.js';
+import { beginDiskOutage, diskOutages } from '../storage/disk-outages.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
+import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../../../state/streams/api.js';
+import { MemoryRegistry } from '../../memory-registry.js';
+import type { SimOutcome, SimScenario } from '../../sim-scenario.js';
+import { ReplicationChecker } from './replication-checker.js';
+import { ChaosRun } from '../../chaos-run.js';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
+
+/**
+ * Nodes and an edge write to a replicated stream, and faults are injected while records are in flight. Consecutive
+ * seeds cycle through `plans`.
+ */
+export const replicationScenario: SimScenario = {
+  name: 'copies',
+  weight: 3,
+  summary:
+    'a stream with two or three replicas: lost, full, slow and hanging disks, lost files, kills, pauses, partitions, flapping, new settings; then every confirmed record once',
+  run: (seed) => new ReplicationRun(seed).run(),
+};
+
+/** One kind of run. */
+interface Plan {
+  readonly name: string;
+  readonly nodes: 3 | 5;
+  /** Settings of the stream. If undefined, the stream follows the nodes' option `copies: 3`. */
+  readonly settings?: StreamSettings;
+  /**
+   * How many nodes are lost at a time, possibly with their disks. The run then ends by flipping a bit in one replica.
+   * If undefined, random faults overlap, including partitions.
+   */
+  readonly losses?: 1 | 2;
+  /** Before each fault, the stream is updated to one of these settings. */
+  readonly changes?: readonly StreamSettings[];
+  /** True if no merge may change the sequence of a record. */
+  readonly keepsSequences: boolean;
+}
+
+const strictSettings = ([2, 3] as const).map((copies) => ({ copies, strict: true }));
+const allSettings = [...strictSettings, ...([1, 2, 3] as const).map((copies) => ({ copies, strict: false }))];
+const plans: readonly Plan[] = [
+  { name: 'single', nodes: 3, settings: { copies: 2 }, losses: 1, keepsSequences: true },
+  { name: 'merging', nodes: 3, settings: { copies: 2 }, keepsSequences: false },
+  { name: 'strict', nodes: 3, settings: { strict: true }, keepsSequences: true },
+  { name: 'one of three', nodes: 3, losses: 1, keepsSequences: true },
+  { name: 'two of five', nodes: 5, losses: 2, keepsSequences: true },
+  { name: 'three merging', nodes: 3, settings: { copies: 3 }, keepsSequences: false },
+  { name: 'three strict', nodes: 3, keepsSequences: true },
+  { name: 'strict changes', nodes: 5, changes: strictSettings, keepsSequences: true },
+  { name: 'all changes', nodes: 3, settings: {}, changes: allSettings, keepsSequences: false },
+];
+const key = 'the secret key of the edge';
+const sources = [{ edge: '*', stream: 'jobs' }];
+/**
+ * With `drop-oldest`, a leader whose disk is full may delete acknowledged records while its follower is down. So only
+ * plans with `losses` use that policy.
+ */
+const fixedSettings = { sources, whenFull: 'refuse' } as const;
+const recoveryMaxMs = 180_000;
+const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
+
+/**
+ * One run of the replication scenario. All nodes and an edge append to the stream `jobs`, and the nodes share one
+ * consumer.
+ *
+ * A plan with `losses` runs three rounds. Each waits for complete replicas, and then kills that many of them, sometimes
+ * wiping or restoring their disks. Other plans inject six random faults that may overlap.
+ *
+ * After all faults are repaired, the nodes must agree on one leader with all its replicas, and no other node may still
+ * have records. The stream must contain every acknowledged record exactly once, and the consumer must have handled
+ * each.
+ */
+class ReplicationRun {
+  readonly #plan: Plan;
+  readonly #names: readonly string[];
+  readonly #run: ChaosRun;
+  readonly #registry: MemoryRegistry;
+  readonly #checker = new ReplicationChecker();
+  readonly #consuming = new WeakSet<EventStream>();
+  #appended = 0;
+  /** Ends the most recent gray failure. */
+  #endGrayFailure: (() => void) | undefined;
+
+  constructor(seed: number) {
+    this.#plan = must(plans[seed % plans.length], 'a plan');
+    this.#names = ['a', 'b', 'c', 'd', 'e'].slice(0, this.#plan.nodes);
+    this.#run = new ChaosRun(
+      seed,
+      [...this.#names, 'edge'],
+      [
+        'refused',
+        'takeOvers',
+        'merges',
+        'takenBack',
+        'lostDisks',
+        'restores',
+        'wrongBits',
+        'changes',
+        'removals',
+        'linkless',
+        'degraded',
+        'gracefulStops',
+        ...diskOutages,
+        ...grayFailures,
+      ],
+    );
+    this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
+  }
+
+  async run(): Promise<SimOutcome> {
+    try {
+      await this.#begin();
+      const { losses } = this.#plan;
+      if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#lose(losses);
+      else for (let step = 0; step < 6; step += 1) await this.#injectFault();
+      await this.#repair();
+      await this.#until(() => this.#check());
+      if (losses !== undefined) await this.#flipBit();
+      await this.#run.stopAll();
+    } catch (error) {
+      this.#run.violations.push(`${this.#plan.name}: ${String(error)}`);
+    }
+    return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
+  }
+
+  async #begin(): Promise<void> {
+    const { cluster } = this.#run;
+    await this.#repair();
+    const { settings, losses } = this.#plan;
+    const fixed = losses === undefined ? fixedSettings : { sources };
+    await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, ...fixed }));
+    const edge = { hub: this.#names.map((name) => `${name}:7700`), key };
+    await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
+    await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));
+    await cluster.pass(1000);
+  }
+
+  async #repair(): Promise<void> {
+    const { cluster } = this.#run;
+    cluster.network.faults.heal();
+    this.#endGrayFailure?.();
+    for (const name of this.#names) {
+      this.#registry.reconnect(name);
+      if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
+    }
+  }
+
+  #options(): NodeOptions {
+    const count = (message: string): void => {
+      if (message.startsWith('this node is the leader')) this.#run.count('takeOvers');
+      if (message.startsWith('a stream had two leaders')) this.#run.count('merges');
+      if (message.startsWith('records that never got')) this.#run.count('takenBack');
+      if (message.startsWith('this node is degraded')) this.#run.count('degraded');
+    };
+    const logger = { error: count, warn: count, info: count, debug: () => undefined };
+    const nodeDefaults = this.#plan.settings === undefined && ({ copies: 3 } as const);
+    return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...nodeDefaults };
+  }
+
+  async #lose(count: number): Promise<void> {
+    const { cluster, random } = this.#run;
+    let replicas: readonly string[] = [];
+    this.#endGrayFailure?.();
+    await this.#until(async () => {
+      await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
+      const info = await this.#info();
+      replicas = replicasOf(info);
+      return replicas.length === info.definition.copies ? [] : ['the replicas are not complete'];
+    });
+    const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
+    // A flapping node counts as failed at times. With two losses it would be the third of five, and a non-strict stream
+    // would merge.
+    const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
+    if (random.below(2) === 0) await this.#degrade(pickRandom(random, replicas), pickRandom(random, grayKinds));
+    for (let lost = 0; lost < count; lost += 1) {
+      await this.#load();
+      const left = replicas.filter((name) => cluster.running.includes(name));
+      const name = pickRandom(random, [...left.slice(0, 1), ...left]);
+      if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
+      if (random.below(4) === 0) await this.#removeFiles(name);
+      cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
+      const fate = random.below(3);
+      if (fate === 0) {
+        this.#run.count('lostDisks');
+        cluster.disk(name).erase();
+      } else if (fate === 1 && this.#plan.settings === undefined) {
+        this.#run.count('restores');
+        cluster.disk(name).restore(must(backups.get(name), 'a backup'));
+      }
+      await this.#load();
+      await cluster.pass(random.below(3000));
+    }
+    if (this.#plan.settings === undefined && random.below(2) === 0) await this.#restartSlowly();
+    await this.#repair();
+  }
+
+  /**
+   * Starts a gray failure. The next faults are injected while it lasts: before the node has noticed it, during its
+   * handover, or afterwards.
+   */
+  async #degrade(name: string, kind: GrayFailure): Promise<void> {
+    const { cluster, random } = this.#run;
+    this.#run.count(kind);
+    this.#endGrayFailure?.();
+    this.#endGrayFailure = beginGrayFailure(cluster, name, kind, random);
+    for (let rounds = random.below(30); rounds > 0; rounds -= 1) {
+      await this.#load();
+      await cluster.pass(random.below(800));
+    }
+  }
+
+  /** Deletes files of a running node. */
+  async #removeFiles(name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    this.#run.count('removals');
+    cluster.disk(name).remove(pickRandom(random, [/./, /jobs/, /%24state/]));
+    for (let round = 0; round < 3; round += 1) {
+      await this.#load();
+      await cluster.pass(random.below(4000));
+    }
+  }
+
+  /**
+   * Makes the disk of a running node fill up, hang or fail to open files, often for longer than the other replicas
+   * wait.
+   */
+  async #blockDisk(name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    const outage = pickRandom(random, diskOutages);
+    this.#run.count(outage);
+    const repair = beginDiskOutage(cluster.disk(name), outage, random);
+    for (let round = 0; round < 3; round += 1) {
+      await this.#load();
+      await cluster.pass(random.below(5000));
+    }
+    await this.#load();
+    repair();
+  }
+
+  /** Takes all nodes down, by a power failure or by graceful stops in turn, and restarts them one at a time. */
+  async #restartSlowly(): Promise<void> {
+    const { cluster, random } = this.#run;
+    await this.#load();
+    const findRunning = (): readonly string[] => this.#names.filter((name) => cluster.running.includes(name));
+    if (random.below(2) === 0) cluster.failPower(...findRunning());
+    while (findRunning().length > 0) {
+      this.#run.count('gracefulStops');
+      await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
+      await this.#load();
+    }
+    for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
+      await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
+      await this.#load();
+      await cluster.pass(random.below(13_000));
+    }
+  }
+
+  /** Updates the settings of the stream. Returns while the update may still be in progress. */
+  async #change(settings: StreamSettings): Promise<void> {
+    const { cluster, random } = this.#run;
+    const name = pickRandom(random, this.#names);
+    if (!cluster.running.includes(name)) return;
+    cluster
+      .node(name)
+      .streams.update('jobs', { ...settings, ...fixedSettings })
+      .then(
+        () => this.#run.count('changes'),
+        (error: unknown) => this.#recordFailure(error),
+      );
+    await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
+  }
+
+  /** Flips a bit in one replica, and stops the intact one for long enough that a third node gets a replica. */
+  async #flipBit(): Promise<void> {
+    const { cluster, random } = this.#run;
+    const { home: leader, copy = leader } = await cluster.settle(this.#info());
+    const [corrupt, intact] = random.below(2) === 0 ? [leader, copy] : [copy, leader];
+    const disk = cluster.disk(corrupt).names;
+    const [path = ''] = disk.filePaths.filter((one) => /jobs.*\.segment$/.test(one)).toSorted();
+    const file = disk.file(path);
+    const [byte, at] = [new Uint8Array(1), random.below(file.size)];
+    file.read(byte, at);
+    file.write(
+      byte.map((bits) => bits ^ 1),
+      at,
+    );
+    file.makeSafe(file.takeDirty());
+    this.#run.count('wrongBits');
+    await cluster.settle(cluster.stop(intact));
+    await cluster.pass(3000);
+    await this.#repair();
+    await this.#until(() => this.#check());
+  }
+
+  async #injectFault(): Promise<void> {
+    const { cluster, random } = this.#run;
+    const names = this.#names;
+    if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
+    await this.#load();
+    const name = pickRandom(random, names);
+    const fault = random.below(13);
+    if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
+    else if (fault > 10) return this.#degrade(name, pickRandom(random, grayFailures));
+    else if (fault > 8) return this.#blockDisk(name);
+    else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
+    else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));
+    else if (fault === 2) cluster.network.machine(name).loop.stall(random.below(12_000), 'timer');
+    else if (fault === 3) await cluster.settle(cluster.stop(name));
+    else if (fault === 4) await this.#repair();
+    else if (fault === 8) {
+      this.#run.count('linkless');
+      cluster.network.faults.cutStreams(name);
+    } else {
+      // The edge can reach both sides.
+      cluster.network.faults.partition(
+        [name],
+        names.filter((other) => other !== name),
+      );
+      if (fault === 5) this.#registry.cutOff(name);
+    }
+    await cluster.pass(random.below(fault > 4 ? 25_000 : 4000));
+  }
+
+  /** Makes every node append, and returns while the last records are in flight. */
+  async #load(): Promise<void> {
+    for (let round = 0; round < 2; round += 1) {
+      for (const name of this.#run.cluster.running) void this.#append(name);
+      await this.#run.cluster.pass(this.#run.random.below(60) / 10);
+    }
+  }
+
+  async #append(name: string): Promise<void> {
+    try {
+      const stream = await this.#open(name);
+      const value = this.#nextValue();
+      const { sequence } = await stream.append(value, value % 2 === 0 ? { id: `${value}` } : { key: `${value}` });
+      this.#checker.acknowledge(value, name === 'edge' ? undefined : sequence);
+    } catch (error) {
+      this.#recordFailure(error);
+    }
+  }
+
+  #recordFailure(error: unknown): void {
+    if (error instanceof ClusterError) this.#run.count('refused');
+    else this.#run.violations.push(String(error));
+  }
+
+  #nextValue(): number {
+    return (this.#appended += 1);
+  }
+
+  async #open(name: string): Promise<EventStream> {
+    const stream = await this.#run.cluster.node(name).streams.open('jobs');
+    if (name === 'edge' || this.#consuming.has(stream)) return stream;
+    this.#consuming.add(stream);
+    stream.consumer('worker', consumerOptions).handle((event) => this.#checker.handle(event));
+    return stream;
+  }
+
+  async #info(): Promise<StreamInfo> {
+    return (await this.#open('a')).info();
+  }
+
+  async #check(): Promise<readonly string[]> {
+    const names = this.#names;
+    const infos = await Promise.all(names.map(async (name) => (await this.#open(name)).info()));
+    const first = await this.#info();
+    const { copies = 1 } = first.definition;
+    if (infos.some(({ home: leader }) => leader !== first.home)) return ['there is not one leader'];
+    if (replicasOf(first).length !== copies) return ['the leader does not have all its replicas'];
+    const replicas = names.filter((name) =>
+      this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
+    );
+    if (replicas.length > copies) return ['a further node still has records'];
+    const events: StreamEvent[] = [];
+    for await (const event of (await this.#open('a')).read({ untilNow: true })) events.push(event);
+    return this.#checker.judge(events, this.#plan.keepsSequences);
+  }
+
+  /**
+   * Advances simulated time until `check` finds no violation. Throws with the remaining violations after `recoveryMaxMs`.
+   */
+  async #until(check: () => Promise<readonly string[]>): Promise<void> {
+    const settled = (): Promise<readonly string[]> =>
+      this.#run.cluster.settle(check().catch((error: unknown) => [String(error)]));
+    const faults = await this.#run.untilNoViolations(1000, recoveryMaxMs, settled);
+    if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
+  }
+}
+
+/** Returns the names of a stream's replicas, with the leader (`home`) first. */
+function replicasOf({
+  home: leader,
+  copy,
+  copyNodes = copy === undefined ? [] : [copy],
+}: StreamInfo): readonly string[] {
+  return [leader, ...copyNodes];
+}

@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { httpFields } from '../../../../src/features/bridges/connectors/options.js';
+import { createFileTools } from '../../../../src/features/bridges/file-tools.js';
+import { Fields } from '../../../../src/features/bridges/file/fields.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+describe('the fields of an HTTP bridge', () => {
+  it('use the whole attached file as signing secret, and strip the line break from a header', async () => {
+    const values = { secret: 'the key\n', headers: { token: 'the token\n' } };
+    const typed = { secret: 'key.txt', headers: { token: 'token.txt' } };
+    const tools = createFileTools(new Simulator({ seed: 1 }), {}, true);
+    const { secret, headers } = new Fields([], values, typed, { ...tools, options: { from: 'file' } }).take(httpFields);
+    assert.deepEqual([await secret?.(), await headers?.['token']?.()], ['the key\n', 'the token']);
+  });
+});

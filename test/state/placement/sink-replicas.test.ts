@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/base/logger.js';
+import { readRoleRow, writeRoleRow } from '../../../src/state/placement/placement-rows.js';
+import { SinkReplicas } from '../../../src/state/placement/sink-replicas.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+describe('replicas for the rules of other nodes', () => {
+  it('start when this node has left the role, and are not redefined on unrelated changes', async () => {
+    const cluster = new SimCluster(1, ['b']);
+    const listeners: ((deletedId: undefined) => void)[] = [];
+    let isLeaving = true;
+    let joinCount = 0;
+    const copies = new SinkReplicas({
+      self: 'b',
+      clock: cluster.simulator,
+      logger: silentLogger,
+      isStored: () => true,
+      sinks: {
+        listed: new Map([['rule hot', { kind: 'rule', name: 'hot', patterns: [] }]]),
+        rolesOf: () => [{ name: 'rule/hot', slots: 64, strict: true }],
+        nodesOf: () => ['a'],
+        listen: (listener) => {
+          listeners.push(listener);
+          return () => undefined;
+        },
+      },
+      placement: {
+        holdReplicas: () => !isLeaving && (joinCount += 1) > 0,
+        findReplicaOnly: () => (joinCount === 0 ? undefined : { erase: () => Promise.resolve() }),
+      },
+    });
+    await cluster.pass(500);
+    isLeaving = false;
+    await cluster.pass(500);
+    assert.equal(joinCount, 1);
+    for (const listener of listeners) listener(undefined);
+    await cluster.pass(500);
+    assert.equal(joinCount, 1);
+    copies.stop();
+  });
+
+  it('look like a new node to an earlier release, so that it assigns them no slot', () => {
+    const row = { slots: 64, copies: 3, format: 1, strict: false, isFailing: false } as const;
+    const stance = { wantsStrict: false, isFirm: false, standing: 'unknown', isCopyOnly: true } as const;
+    const settled = writeRoleRow({ ...row, phase: 'settled', stance });
+    const earlier = writeRoleRow({ ...row, phase: 'new' });
+    assert.deepEqual(settled.subarray(0, earlier.length), earlier);
+    assert.deepEqual(readRoleRow(settled), { ...row, phase: 'settled', stance });
+  });
+
+  it('do not start while the old records of the role are being deleted', async () => {
+    const nodes = new PlacedNodes(1, ['a'], { slots: 1 });
+    await nodes.start('a', { data: '/data' });
+    await nodes.call('a', 'k', 'old');
+    const erased = nodes.role('a').erase();
+    assert.throws(() => nodes.join('a'), { code: 'unavailable' });
+    await nodes.cluster.settle(erased);
+    nodes.join('a');
+    assert.equal(await nodes.call('a', 'k', 'new'), 'new');
+  });
+});
