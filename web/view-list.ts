@@ -30,7 +30,7 @@ export interface View {
 
 const noRegistry = [
   'resources',
-  'No node with a registry answers. Start one.',
+  'No node with a registry responds. Start one.',
   'scalebus node --registry --data data',
 ] as const;
 const withBroker = 'scalebus node --mqtt 127.0.0.1:1883';

@@ -4,7 +4,7 @@ import { escapeControls } from './log-text.js';
 import { createLogger, type LogFields, type Logger } from './logger.js';
 import { KeyLimit, WindowLimit } from './time/rate-limit.js';
 
-const bugMessage = 'a handler threw: correct it, or throw a ClusterError if the error is its answer';
+const bugMessage = 'a handler threw: correct it, or throw a ClusterError if the error is its response';
 const periodMs = 60_000;
 /**
  * Maximum number of distinct stacks that are logged per period. It bounds the log of a program whose stacks never

@@ -181,7 +181,7 @@ export const flagFields = fields({
   acceptDamage: boolean({
     flag: '--registry-accept-damage',
     variable: 'SCALEBUS_REGISTRY_ACCEPT_DAMAGE',
-    about: 'let the only voter start with the readable part of damaged data',
+    about: 'let the only voter start with the readable part of corrupt data',
   }),
   isEdge: boolean({
     flag: '--edge',

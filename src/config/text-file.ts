@@ -22,7 +22,7 @@ export function decodeTextFile(bytes: Uint8Array): FileText {
   const text = tryDecode(encoding, rest);
   if (text !== undefined) return { kind: 'text', text };
   if (encoding === 'utf-8') return locateInvalidByte(rest);
-  return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'a damaged file in UTF-16' };
+  return { kind: 'unreadable', line: 1, column: 1, expected: saveAs, found: 'a corrupt file in UTF-16' };
 }
 
 /** Detects the encoding from the first bytes, for a file that is read in chunks. */

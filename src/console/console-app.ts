@@ -151,7 +151,7 @@ export class ConsoleApp {
     // Probes skip all checks: they use the IP address of a container, and have no password.
     if (path === '/livez') return textResponse('ok');
     if (path === '/readyz') return readiness(node);
-    if (!isServed(node, path)) throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
+    if (!isServed(node, path)) throw new ClusterError('stopped', 'the node stops: try another one', { ran: false });
     const refused = this.guard.checkSource(request) ?? checkType(request);
     if (refused !== undefined) return refused;
     const preflight = findCorsOrigin(request, corsOrigins) === undefined ? undefined : handlePreflight(request);
@@ -334,10 +334,10 @@ export class ConsoleApp {
   #checkViewers({ isPersonal, name, tenant }: Caller): void {
     const viewers = [...this.#viewers].filter((viewer) => viewer.tenant === tenant);
     if (isPersonal && viewers.filter((viewer) => viewer.name === name).length >= viewersOfUserMax) {
-      throw new ClusterError('overloaded', `${name} has ${viewersOfUserMax} live answers open: close one`);
+      throw new ClusterError('overloaded', `${name} has ${viewersOfUserMax} live responses open: close one`);
     }
     if (tenant !== undefined && viewers.length >= viewersOfTenantMax) {
-      throw new ClusterError('overloaded', `the tenant has ${viewersOfTenantMax} live answers open: close one`);
+      throw new ClusterError('overloaded', `the tenant has ${viewersOfTenantMax} live responses open: close one`);
     }
   }
 

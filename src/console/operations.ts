@@ -129,7 +129,7 @@ export const operations = [
       input: required('its input in the codec of the cluster, as Base64'),
       node: optional('the node that is called; any by default'),
       timeoutMs: optional('time until it fails', duration({ min: 0, max: waitMaxMs })),
-      isStream: optional('the answer is server-sent events', boolean()),
+      isStream: optional('the response is server-sent events', boolean()),
     }),
     http: 'POST /api/relay',
     tenants: 'by-view',

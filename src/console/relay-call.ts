@@ -154,7 +154,7 @@ async function* readItems(
     assert(isIterable(items), 'the relay of a stream gives items');
     for await (const item of items) {
       if (caller.principal !== principal || principal.revoked.cancelled || caller.token?.hasExpired() === true) {
-        throw new ClusterError('unauthorized', 'the login or its permissions have changed: ask again');
+        throw new ClusterError('unauthorized', 'the login or its permissions have changed: try again');
       }
       yield await (encodeLater(clock, codec, item) ?? codec.encode(item));
     }

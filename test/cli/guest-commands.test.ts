@@ -102,7 +102,7 @@ describe('guest commands', () => {
       'here  n1  s1  wants /t  in group g  priority 2  not for events of other nodes',
       'node  n2  wants /* /t  link down: events wait for it  3 not acknowledged',
       'group  g  oldest  members n1:1 n2:2 (not usable)  n1 gets it',
-      'answers  n2  1 alone, group q',
+      'replies  n2  1 alone, group q',
     ]);
     assert.equal(await run('explain', '/t', '--json'), 0);
     assert.match(terminal.lines.join(), /^\{"topic":"\/t","node":"n1",/);

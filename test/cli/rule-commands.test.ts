@@ -155,7 +155,7 @@ export const steps = {
   ] as const) {
     it(`exits with ${code} if no report has the property of ${fields.replaceAll('\n', ', ')}`, async () => {
       const partial = [save(`name: r\nfrom: /in\n${fields}`), '--event', '/in {"properties":{"p":1}}'];
-      assert.equal((await run(code, 'try', ...partial)).includes('every event lacks a field'), code === 1);
+      assert.equal((await run(code, 'try', ...partial)).includes('every event is missing a field'), code === 1);
       await run(0, 'try', ...partial, '--event', '/in {"properties":{"t":20}}');
     });
   }

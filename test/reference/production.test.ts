@@ -191,10 +191,13 @@ describe('the reference installation, from one node to a second site', function 
     await drain('c');
     await installation.untilDevicesProceed();
     saved = installation.acknowledged;
-    assert.match(await machines.type(`${guideBlock('backup').trim()} 2>&1`), /lacks 1 of 3 voters \(\S+\.3:7700\)/);
+    assert.match(
+      await machines.type(`${guideBlock('backup').trim()} 2>&1`),
+      /is missing 1 of 3 voters \(\S+\.3:7700\)/,
+    );
     assert.match(await machines.type(guideBlock('check')), /^the backup of a, b can be restored/);
     await shutDown('b');
-    await assert.rejects(machines.type('npx scalebus backup backups/tuesday'), /but lacks 2 of 3 voters/);
+    await assert.rejects(machines.type('npx scalebus backup backups/tuesday'), /but is missing 2 of 3 voters/);
     await assert.rejects(machines.type('npx scalebus restore backups/tuesday'), /no majority of the voters/);
     machines.node('a').kill('SIGKILL');
     await machines.node('a').exit();

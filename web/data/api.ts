@@ -23,13 +23,13 @@ export async function logOut(): Promise<void> {
 async function send(path: string, init: RequestInit): Promise<Response> {
   const headers = { 'content-type': 'application/json', 'x-requested-with': 'page' };
   const response = await fetch(`api/${path}`, { ...init, headers }).catch((cause: unknown) => {
-    throw new Error('The node of this console does not answer.', { cause });
+    throw new Error('The node of this console does not respond.', { cause });
   });
   if (response.ok) return response;
   if (response.status === 401) refresh(address('session'));
   const isJson = response.headers.get('content-type')?.includes('json') === true;
   const body: { readonly error?: { readonly message: string } } = isJson ? await response.json() : {};
-  throw new Error(body.error?.message ?? `The server answers with status ${response.status}.`);
+  throw new Error(body.error?.message ?? `The server responds with status ${response.status}.`);
 }
 
 /** Fetches JSON from an address under `api/`. */

@@ -121,7 +121,7 @@ function findProblems(
   by: string,
   lost: number,
 ): readonly Problem[] {
-  if (error !== undefined) return [{ tone: 'bad', text: `${name} does not answer: ${error}`, view: 'nodes' }];
+  if (error !== undefined) return [{ tone: 'bad', text: `${name} does not respond: ${error}`, view: 'nodes' }];
   const problems: Problem[] = [];
   if (status !== 'alive') problems.push({ tone: 'warn', text: `${name} is ${status}.`, view: 'nodes' });
   if (differences.length > 0) {

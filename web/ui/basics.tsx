@@ -160,7 +160,7 @@ export function Missing({ nodes }: { nodes: readonly string[] }): VNode {
   return (
     <Notice
       tone="warn"
-      text={nodes.length === 0 ? '' : `No answer from ${nodes.join(', ')}. The list may be incomplete.`}
+      text={nodes.length === 0 ? '' : `No response from ${nodes.join(', ')}. The list may be incomplete.`}
     />
   );
 }

@@ -122,7 +122,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
         <Dialog
           label={losses.length === 0 ? 'Apply' : 'Overwrite'}
           isDangerous={losses.length > 0 || reviewed.warning !== '' || changesToLossText(changes) !== ''}
-          question="The running cluster takes over these changes at once."
+          question="The running cluster takes over these changes immediately."
           run={apply}
           onClose={() => setReviewed(undefined)}
         >

@@ -105,7 +105,7 @@ function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNo
   return (
     <Card
       title="Members as each node sees them"
-      note={disputed.size === 0 ? 'All nodes that answer agree.' : `Marked cells differ from what ${by} sees.`}
+      note={disputed.size === 0 ? 'All nodes that respond agree.' : `Marked cells differ from what ${by} sees.`}
     >
       <Table
         name="Members as each node sees them"

@@ -34,7 +34,7 @@ export async function importFile({ print }: CommandRuntime, { file, as, out, for
   const written = Array.from(files.keys(), (name) => join(out, name));
   const taken = force ? undefined : written.find((path) => existsSync(path));
   if (taken !== undefined) {
-    throw new ClusterError('invalid-options', `${taken} exists; give another folder with --out, or --force`);
+    throw new ClusterError('invalid-options', `${taken} exists; give another directory with --out, or --force`);
   }
   try {
     await mkdir(out, { recursive: true });

@@ -107,7 +107,7 @@ export async function readConfLines(source: SourceFile, files: SourceFiles): Pro
     const names = (await files.list(line.path())).filter((name) => name.endsWith('.conf'));
     for (const name of names.toSorted(compareNames)) {
       const path = join(line.path(), name);
-      if (path === source.path) throw line.createError('a folder without this file');
+      if (path === source.path) throw line.createError('a directory without this file');
       for (const included of toLines(await files.read(path))) lines.push(included);
     }
   }

@@ -71,7 +71,7 @@ function readTls(section: ConfSection, needsCertificate: boolean): object | stri
     if (section.take('psk_hint') !== undefined) return 'its listener needs pre-shared keys, which are not available';
     const isPlain = (cert ?? key) === undefined && !needsCertificate;
     for (const line of [ca, crl]) line?.skip('its listener has no certfile');
-    return isPlain ? undefined : 'its listener lacks certfile or keyfile';
+    return isPlain ? undefined : 'its listener is missing certfile or keyfile';
   }
   const own = { cert: cert.path(), key: key.path() };
   if (!needsCertificate) {

@@ -25,7 +25,7 @@ export function isBridgeOption(option: string): boolean {
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/^(?:pid_file|user)$/, 'the service manager does this'],
   [/^log_|^websockets_log_level$/, 'the node writes its log on standard error'],
-  [/^autosave_|^persistence_(?:file|location)$/, 'the node stores each change at once, in its own data directory'],
+  [/^autosave_|^persistence_(?:file|location)$/, 'the node stores each change immediately, in its own data directory'],
   [/^set_tcp_nodelay$/, 'it is always on'],
   [/^memory_limit$/, 'set --max-old-space-size of Node.js; near that limit the node refuses new work'],
   [/^max_inflight_bytes$/, 'only the number of messages in flight has a limit'],

@@ -55,14 +55,14 @@ export function readLogin(env: Variables): (Login & { readonly token: string }) 
   const saved = parseLogin(readFileSync(path, 'utf8'));
   const [url, token] = [readField(saved, 'url'), readField(saved, 'token')];
   if (typeof url === 'string' && typeof token === 'string') return { url, token };
-  throw new ClusterError('invalid-options', `${path} is damaged: delete it, and use scalebus login`);
+  throw new ClusterError('invalid-options', `${path} is corrupt: delete it, and use scalebus login`);
 }
 
 /** Returns the path of the login file. Throws `invalid-options` if the user has no home directory. */
 export function loginPath(env: Variables): string {
   const path = findPath(env);
   if (path !== undefined) return path;
-  throw new ClusterError('invalid-options', 'there is no folder for the login: set HOME or XDG_CONFIG_HOME');
+  throw new ClusterError('invalid-options', 'there is no directory for the login: set HOME or XDG_CONFIG_HOME');
 }
 
 /** Writes a file that only its owner can read. */

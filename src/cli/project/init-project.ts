@@ -51,7 +51,9 @@ export function initProject(directory: string, nodes: 1 | 3): readonly string[] 
     '',
     ...advice,
     ...(isReplaced ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`] : []),
-    ...(isInstalled(directory) ? [] : ['The service imports scalebus, so first install it in this folder with npm.']),
+    ...(isInstalled(directory)
+      ? []
+      : ['The service imports scalebus, so first install it in this directory with npm.']),
     'Start it with: npx scalebus dev',
   ];
 }

@@ -29,11 +29,11 @@ export async function runDev(given: Terminal): Promise<void> {
   const terminal = { ...withoutNodeVariables(given), signal: end.signal };
   const files = findNodeFiles('.');
   if (files.length === 0) {
-    const text = `this folder has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;
+    const text = `this directory has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;
     throw new ClusterError('invalid-options', text);
   }
   if (!existsSync(layout.secrets)) {
-    terminal.note(`there is no folder ${layout.secrets}; scalebus init makes new secrets`);
+    terminal.note(`there is no directory ${layout.secrets}; scalebus init makes new secrets`);
   }
   const project = new RunningProject(files, terminal);
   const unlisten = onAbort(given.signal, () => end.abort());
@@ -112,7 +112,7 @@ class RunningProject {
   async #followFiles(): Promise<void> {
     const { nodes, hasOtherNodes, hasResources, hasSimulation } = this.#findSaved();
     if (hasOtherNodes) {
-      this.#terminal.line('The folder has other node files now. To run these, start scalebus dev again.');
+      this.#terminal.line('The directory has other node files now. To run these, start scalebus dev again.');
     }
     const changed = nodes.filter((file) => existsSync(file));
     const wasDown = !this.#nodes.isAnyReady;

@@ -79,7 +79,7 @@ function begin(
   };
   const id = link.open({ ...options, ...request }, { take, fail });
   const { timeoutMs } = options;
-  const expire = (): void => fail(new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms`));
+  const expire = (): void => fail(new ClusterError('deadline-exceeded', `no response within ${timeoutMs} ms`));
   const timer = timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs + graceMs, 2 ** 31 - 1));
   signal?.addEventListener('abort', abort);
   return { id, stop };

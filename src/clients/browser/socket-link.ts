@@ -95,7 +95,7 @@ export class SocketLink {
     this.error = error;
     clearTimeout(this.#timer);
     this.#socket.close();
-    const lost = new ClusterError('link-lost', `no answer, and it may have run: ${withoutCode(error.message)}`, {
+    const lost = new ClusterError('link-lost', `no response, and it may have run: ${withoutCode(error.message)}`, {
       cause: error,
     });
     for (const receiver of this.#receivers.values()) receiver.fail(lost);

@@ -106,7 +106,7 @@ export function bodyToError(body: unknown): ClusterError {
 
 function toFailure(cause: unknown, { aborted }: AbortSignal): ClusterError {
   if (cause instanceof ClusterError) return cause;
-  if (aborted) return new ClusterError('deadline-exceeded', 'the console has not answered in time', { cause });
+  if (aborted) return new ClusterError('deadline-exceeded', 'the console has not responded in time', { cause });
   const reason = errorText(readField(cause, 'cause') ?? cause);
-  return new ClusterError('link-lost', `no answer from the console: ${reason}`, { cause });
+  return new ClusterError('link-lost', `no response from the console: ${reason}`, { cause });
 }

@@ -374,7 +374,7 @@ export class BusCore implements EventBus {
   /** Reports an error that no caller can catch. Never throws. */
   reportFault(fault: BusFault): void {
     this.#errorListeners.tellEach(fault, (error) => {
-      this.#deps.logger?.error('a listener of faults has thrown', {
+      this.#deps.logger?.error('a listener of errors has thrown', {
         node: this.#deps.self.name,
         ...thrownToFields(error),
       });

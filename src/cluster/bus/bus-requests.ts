@@ -109,9 +109,7 @@ export class BusRequests {
     try {
       const response = await pending.next();
       if (response !== undefined) return response;
-      throw (
-        pending.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without an answer`)
-      );
+      throw pending.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without a reply`);
     } finally {
       this.#end(pending);
     }

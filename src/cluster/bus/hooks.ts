@@ -63,5 +63,8 @@ export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: 
 export function assertSynchronous<T>(hook: keyof BusHooks, result: T): T {
   if (!isThenable(result)) return result;
   Promise.resolve(result).catch(() => undefined);
-  throw new ClusterError('invalid-options', `the hook ${hook} returned a promise; it must return its result at once`);
+  throw new ClusterError(
+    'invalid-options',
+    `the hook ${hook} returned a promise; it must return its result synchronously`,
+  );
 }

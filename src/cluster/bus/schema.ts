@@ -51,7 +51,7 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
       Promise.resolve(result).catch(() => undefined);
       throw new ClusterError(
         'invalid-value',
-        'the schema validates asynchronously; a subscription needs one that validates at once',
+        'the schema validates asynchronously; a subscription needs one that validates synchronously',
       );
     }
     if (!result.issues) return result.value;

@@ -249,7 +249,7 @@ export function findIncompatibility(
 
 function findVersionError({ version }: ServiceDescription, offered: ServiceDescription): string | undefined {
   if (majorOf(version) === majorOf(offered.version)) return undefined;
-  return `version ${offered.version} is served, ${version} is wanted`;
+  return `version ${offered.version} is served, ${version} is expected`;
 }
 
 function findMethodError(
@@ -261,7 +261,7 @@ function findMethodError(
   const other = methods[name];
   if (method === undefined) return undefined;
   if (other === undefined) return `method ${name} is not served by version ${version}`;
-  if (other.kind !== method.kind) return `method ${name} is a ${other.kind}, a ${method.kind} is wanted`;
+  if (other.kind !== method.kind) return `method ${name} is a ${other.kind}, a ${method.kind} is expected`;
   return other.raw === method.raw ? undefined : `method ${name} is ${other.raw ? 'raw' : 'not raw'} there`;
 }
 

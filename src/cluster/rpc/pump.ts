@@ -240,7 +240,7 @@ class CreditPump implements Pump, CreditRequest<unknown> {
   next(item: unknown): void {
     if (this.#stopped || this.#completed) return;
     if (this.#requested <= 0) {
-      this.fail(new ClusterError('overflow', 'a credit source sent more items than were asked for'));
+      this.fail(new ClusterError('overflow', 'a credit source sent more items than were requested'));
       return;
     }
     this.#requested -= 1;

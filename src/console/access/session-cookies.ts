@@ -137,7 +137,7 @@ export class SessionCookies {
     if (first.status === 'rejected' && !this.#unverifiedLogouts.take(clock.now())) {
       [first] = await Promise.allSettled([finding]);
       if (first.status === 'rejected') {
-        const message = `node ${cookie.home} keeps the session and does not answer. To end the session, change your password`;
+        const message = `node ${cookie.home} keeps the session and does not respond. To end the session, change your password`;
         return { user: undefined, failure: new ClusterError('unavailable', message, { cause: first.reason }) };
       }
     }
@@ -156,7 +156,7 @@ export class SessionCookies {
     const { answers } = await callEachNode(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
     if (answers.some(({ node }) => node === home)) return undefined;
     this.#pending.add(token, home);
-    const message = `node ${home} keeps the session and does not answer. The other nodes refuse the session, and it ends there when that node is back`;
+    const message = `node ${home} keeps the session and does not respond. The other nodes refuse the session, and it ends there when that node is back`;
     return new ClusterError('unavailable', message);
   }
 

@@ -37,7 +37,7 @@ export function describeEvents(
     }
   }
   const missingNote =
-    missing.length === 0 ? '' : ` These nodes have not answered: ${missing.map((one) => one.node).join(', ')}.`;
+    missing.length === 0 ? '' : ` These nodes have not responded: ${missing.map((one) => one.node).join(', ')}.`;
   return {
     asyncapi: '3.0.0',
     info: { title: 'scalebus', version: packageVersion, description: `The events of a cluster.${missingNote}` },

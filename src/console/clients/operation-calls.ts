@@ -31,7 +31,7 @@ export function findOperationCall(
   const check = (now: Caller): void => {
     operation.admit({}, now);
     if (String(now.deviceScope) === scope) return;
-    throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
+    throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
   };
   check(caller);
   const node = caller.tenant === undefined ? own : toTenantNode(own, caller.tenant, operations);

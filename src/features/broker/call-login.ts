@@ -85,7 +85,7 @@ function guard(
         const result: unknown = Reflect.apply(decide, admission, [subject, group]);
         if (typeof result === 'boolean') return result;
         // A promise is truthy, and would allow every topic.
-        logger.error('a function of an admission must return true or false at once', { name, clientId, remote });
+        logger.error('a function of an admission must return true or false synchronously', { name, clientId, remote });
       } catch (error) {
         logger.error('a function of an admission failed', { name, clientId, remote, error });
       }

@@ -70,7 +70,7 @@ export function followInScope<W extends Wire>(
     for await (const item of follow(node.rpc, wire, input, { cancel, headers: { 'scalebus-user': caller.name } })) {
       caller.require(permission, 'devices');
       if (String(caller.deviceScope) !== scope) {
-        throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
+        throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
       }
       yield item;
     }

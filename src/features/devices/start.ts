@@ -149,7 +149,7 @@ function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices
         (version) => held.versions.see(version),
         (error: unknown) => {
           queried.delete(name);
-          node.parts.logger.debug('a node has not told its last version of devices', { node: name, error });
+          node.parts.logger.debug('a node has not reported its last version of devices', { node: name, error });
         },
       );
     }

@@ -223,7 +223,7 @@ export class HubChoice {
         await link.close();
       }
     } catch (error) {
-      logger.debug('a node of the hub does not answer', { address, error });
+      logger.debug('a node of the hub does not respond', { address, error });
       return false;
     }
   }

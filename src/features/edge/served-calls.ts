@@ -68,7 +68,7 @@ export class ServedCalls {
 
   cancel(id: number): void {
     const running = this.#running.get(id);
-    running?.cancel.cancel(new ClusterError('cancelled', 'the caller wants no answer any more'));
+    running?.cancel.cancel(new ClusterError('cancelled', 'the caller wants no response any more'));
     running?.wake();
   }
 

@@ -78,7 +78,7 @@ export function callWithDeadline<W extends Wire>(
   const endMs = clock.now() + retryWindowMs;
   let failure: unknown = new ClusterError(
     'deadline-exceeded',
-    'the store of files has not answered in 30 s: see scalebus status',
+    'the store of files has not responded in 30 s: see scalebus status',
   );
   const attempt = async (): Promise<WireOutput<W>> => {
     if (clock.now() >= endMs) throw failure;

@@ -179,7 +179,7 @@ export const operations = [
       show: ({ print }, _none, { device }) =>
         print(
           { device, removed: true },
-          `the history of ${device} is hidden from all answers, and its erasure is queued`,
+          `the history of ${device} is hidden from all results, and its erasure is queued`,
         ),
     },
   }),
@@ -325,7 +325,7 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
     for await (const batch of follow(node.rpc, wires.read, input, options)) {
       caller.require('view', 'devices');
       if (String(caller.deviceScope) !== String(input.scope)) {
-        throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
+        throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
       }
       yield batch;
     }

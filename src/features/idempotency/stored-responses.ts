@@ -63,7 +63,7 @@ const refusals = {
     'this idempotency key was used with another input, meta or header; give each operation its own key, or the service a keyScope',
   ],
   lost: ['remote', 'the node of the first call with this idempotency key went away; check what its handler has done'],
-  'not-kept': ['too-large', 'the handler has run for this idempotency key, but its answer could not be kept'],
+  'not-kept': ['too-large', 'the handler has run for this idempotency key, but its response could not be stored'],
   full: ['overloaded', 'too many calls with idempotency keys are running; try later'],
 } as const;
 
@@ -232,7 +232,7 @@ export class StoredResponses {
         const bucket = await this.#read(attempt);
         if (await this.#commit(attempt, bucket, bucket.end(attempt, outcome))) return;
       } catch (error) {
-        logger.debug('the answer for an idempotency key is not stored yet', { error });
+        logger.debug('the response for an idempotency key is not stored yet', { error });
         failure = error;
         onFailure();
       }

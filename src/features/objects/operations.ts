@@ -95,7 +95,7 @@ async function readRows({ call: query, nodesOf, terminal }: GuestCommandRuntime)
     query(types, undefined, { node }).then(
       (found) => found.map((one) => Object.assign({ node }, one)),
       (error: unknown) => {
-        terminal.note(`node ${node} did not answer: ${errorText(error)}`);
+        terminal.note(`node ${node} did not respond: ${errorText(error)}`);
         return [];
       },
     ),

@@ -183,7 +183,7 @@ function watchInScope(given: AboutRollout, request: OperationRequest): Live<Roll
     for await (const status of follow(node.rpc, wires.watch, input, { cancel })) {
       caller.require('view', 'devices');
       if (String(caller.deviceScope) !== String(input.scope)) {
-        throw new ClusterError('unauthorized', 'the devices permission has changed: ask again');
+        throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
       }
       yield status;
     }

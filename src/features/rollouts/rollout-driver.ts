@@ -290,7 +290,7 @@ export class RolloutDriver {
     } catch (error) {
       this.#deps.count('answer-failed');
       const rollout = toOwnName(this.settings.name);
-      this.#deps.host.parts.logger.debug('a device did not get the order that it asked for', {
+      this.#deps.host.parts.logger.debug('a device did not get the order that it requested', {
         rollout,
         device,
         error,

@@ -177,7 +177,7 @@ export class RolloutLeader {
       () => isStored() || this.#isStopped,
       (listener) => this.#steps.add(listener),
     );
-    if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: ask again');
+    if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: try again');
   }
 
   /** Returns the open order of a device, or a new one if the device can be updated now. */

@@ -364,7 +364,7 @@ async function pauseRule({ call: ask, print }: GuestCommandRuntime, name: string
   const { nodes, missing } = await ask(pause, { name, paused });
   print({ name, paused, nodes, missing }, `${name} ${paused ? 'is paused' : 'runs'} on ${nodes.join(', ')}`);
   if (missing.length > 0) {
-    throw new ClusterError('unavailable', `${missing.join(', ')} did not answer; repeat the command`);
+    throw new ClusterError('unavailable', `${missing.join(', ')} did not respond; repeat the command`);
   }
 }
 

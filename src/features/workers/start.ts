@@ -50,9 +50,9 @@ export class NodeWorkers {
     const { cancel: gone } = options();
     const id = { ...toWorkName(take), node: host.name, epoch: host.epoch, worker: (this.#count += 1) };
     const attach = await prepareSource({ host, take, id, caller });
-    if (host.stopping.aborted) throw new ClusterError('stopped', 'the node stops: ask another one', { ran: false });
+    if (host.stopping.aborted) throw new ClusterError('stopped', 'the node stops: try another one', { ran: false });
     if (this.#sessions.size >= workersMax) {
-      throw new ClusterError('overloaded', `this node has ${workersMax} workers: ask another one`, { ran: false });
+      throw new ClusterError('overloaded', `this node has ${workersMax} workers: try another one`, { ran: false });
     }
     const hold = (bytes: number): (() => void) => usageOf(host).openRequest(caller.principal, taskBytes + bytes);
     const release = hold(weighPatterns(take.topics ?? []));

@@ -57,7 +57,7 @@ export async function readSheet(
   hasTable: (rows: SheetRows) => boolean,
 ): Promise<ChosenSheet> {
   const sheets = await readSheets(bytes).catch((error: unknown) => {
-    throw invalid(`this archive is not a workbook of the type .xlsx, or is damaged: ${errorText(error)}`);
+    throw invalid(`this archive is not a workbook of the type .xlsx, or is corrupt: ${errorText(error)}`);
   });
   const filled = sheets.filter(({ data }) => data.length > 0);
   const named = filled.filter((one) => one.sheet === (sheet ?? one.sheet));

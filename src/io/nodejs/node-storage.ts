@@ -12,7 +12,7 @@ export async function openDataDirectoryAt(
   parts: Pick<DataDirectoryDeps, 'clock' | 'logger' | 'metrics' | 'nodeName'>,
 ): Promise<DataDirectory> {
   if (existsSync(join(path, '1', 'scalebus.json')) && !existsSync(join(path, 'scalebus.json'))) {
-    parts.logger.warn('the data of several processes is below this folder, and is not used: give --processes', {
+    parts.logger.warn('the data of several processes is below this directory, and is not used: give --processes', {
       path,
     });
   }

@@ -16,7 +16,7 @@ const storageMetrics = {
   faults: declareCounter('scalebus_log_disk_faults_total', 'Writes and syncs that failed'),
   lostRecords: declareCounter(
     'scalebus_log_lost_records_total',
-    'Records that were found damaged, or could not be stored',
+    'Records that were found corrupt, or could not be stored',
   ),
   cutEnds: declareCounter('scalebus_log_cut_ends_total', 'Logs whose end was incomplete when they were opened'),
   droppedRecords: declareCounter(

@@ -10,7 +10,7 @@ export function explanationToLines(explained: Explanation): string[] {
     ...groups.map(groupToLine),
     ...responders.map(({ node: at, plain, groups: names }) => {
       const shares = names.length === 0 ? '' : `, ${names.length === 1 ? 'group' : 'groups'} ${names.join(', ')}`;
-      return `answers  ${at}  ${plain} alone${shares}`;
+      return `replies  ${at}  ${plain} alone${shares}`;
     }),
   ];
   const head = `${pc.cyan(topic)} ${pc.dim(`published at ${node}`)}`;

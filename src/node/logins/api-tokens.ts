@@ -233,7 +233,7 @@ export class ApiTokens {
     ]);
     if (second.status === 'fulfilled') return undefined;
     const text =
-      'the registry has not stored the revocation. The consoles that answer refuse the token, and delete it when the registry is back; check with scalebus token ls then';
+      'the registry has not stored the revocation. The consoles that respond refuse the token, and delete it when the registry is back; check with scalebus token ls then';
     throw new ClusterError('unavailable', text, { cause: second.reason });
   }
 

@@ -48,7 +48,7 @@ export async function explainReceivers(
   const views = new Map(answers.map(({ node, answer }) => [node, answer]));
   const publisher = views.get(from);
   if (publisher === undefined) {
-    throw new ClusterError('unavailable', `node ${from} does not answer: choose another publisher`);
+    throw new ClusterError('unavailable', `node ${from} does not respond: choose another publisher`);
   }
   const all = own.members().flatMap(({ name }) => {
     const view = views.get(name);
@@ -68,14 +68,14 @@ function judgeSilent(node: string, publisher: NodeView): Receiver {
       node,
       patterns: [],
       gets: 'no',
-      reason: 'The node does not answer, and the publisher sends it nothing on this topic.',
+      reason: 'The node does not respond, and the publisher sends it nothing on this topic.',
     };
   }
   return {
     node,
     patterns: [],
     gets: 'maybe',
-    reason: `The node has subscribed, but does not answer. Events that wait for it: ${route.inFlight}.`,
+    reason: `The node has subscribed, but does not respond. Events that wait for it: ${route.inFlight}.`,
   };
 }
 

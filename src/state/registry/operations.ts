@@ -31,7 +31,7 @@ export const operations = [
     summary: 'list a key and the keys below it',
     input: fields({
       path: below,
-      stale: optional('accepts an old answer, which needs no majority', boolean()),
+      stale: optional('accepts an old result, which needs no majority', boolean()),
       ...page,
     }),
     http: 'GET /api/registry',
@@ -143,7 +143,7 @@ async function* watchKeys(
       next: (event) =>
         queue.size < waitingChangesMax
           ? queue.push(event)
-          : queue.fail(new ClusterError('overflow', 'the client is too slow: ask again with its last revision')),
+          : queue.fail(new ClusterError('overflow', 'the client is too slow: try again with its last revision')),
       error: (error: unknown) => queue.fail(ClusterError.from(error, 'internal')),
       complete: () => queue.end(),
     });

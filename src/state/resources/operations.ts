@@ -74,7 +74,7 @@ const commitFlags = {
     toggle,
   ),
   dryRun: flag('--dry-run', 'show the changes and the stored data that they delete, and commit nothing', toggle),
-  purge: flag('--purge', 'delete that data at once, instead of keeping it for a day for a rollback', toggle),
+  purge: flag('--purge', 'delete that data immediately, instead of keeping it for a day for a rollback', toggle),
 };
 
 /** The operations on resources, for the command line, the HTTP API and other nodes. */

@@ -72,7 +72,7 @@ export class ResourceMirror {
     if (this.#seenRevision >= 0 || this.#isStopped) return;
     for (const [path, value] of store?.table(resourcesTable).entries() ?? []) this.#keys.set(path, bytesToText(value));
     this.#read();
-    logger.info('the registry does not answer yet: this node starts with the resources that it has', {
+    logger.info('the registry does not respond yet: this node starts with the resources that it has', {
       revision: this.#log.revision,
     });
   }

@@ -693,7 +693,7 @@ export class NodeStreams implements Streams {
         isGivenUp !== undefined && (await within(clock, registryWaitMs, isGivenUp(name), 'the registry is silent'))
       );
     } catch (error) {
-      logger.debug('the registry did not answer for a stream', { stream: name, error });
+      logger.debug('the registry did not respond for a stream', { stream: name, error });
       return false;
     }
   }
@@ -712,7 +712,7 @@ export class NodeStreams implements Streams {
     } catch (error) {
       // Without replication, a program may continue in a network partition by defining the stream again.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
-      logger.debug('the registry did not answer for a stream', { stream: name, error });
+      logger.debug('the registry did not respond for a stream', { stream: name, error });
       return undefined;
     }
   }

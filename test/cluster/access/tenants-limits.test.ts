@@ -43,7 +43,7 @@ describe('a tenant', () => {
     }
     const { status, text } = await site.ask('c@viewers', 'live?topic=/door');
     assert.equal(status, 429);
-    assert.match(text, /the tenant has 50 live answers open/);
+    assert.match(text, /the tenant has 50 live responses open/);
     await site.follow('admin@acme', 'live?topic=/door');
   });
 

@@ -83,11 +83,11 @@ describe('the backup command', () => {
   }
 
   for (const [stage, message] of [
-    ['starting', /would lack b: it is still starting/],
-    ['suspect', /would lack b: it is suspect/],
-    ['unlinked', /would lack b: it does not answer: no link/],
-    ['frozen', /would lack b: it does not answer: no answer in time/],
-    ['gone', /would lack b: it has left the cluster or failed/],
+    ['starting', /would be missing b: it is still starting/],
+    ['suspect', /would be missing b: it is suspect/],
+    ['unlinked', /would be missing b: it does not respond: no link/],
+    ['frozen', /would be missing b: it does not respond: no answer in time/],
+    ['gone', /would be missing b: it has left the cluster or failed/],
   ] as const) {
     it(`fails with the reason after its timeout if a member stays ${stage}`, async () => {
       const terminal = new KeptTerminal();
@@ -99,17 +99,17 @@ describe('the backup command', () => {
 
   it('reports a voter that is down, and fails without a majority', async () => {
     const [terminal, voters] = [new KeptTerminal(), ['a:7700', 'b:7700', 'c:7700']];
-    await assert.rejects(runBackup(terminal, ['gone'], { voters }), /but lacks 2 of 3 voters \(b:7700, c:7700\)/);
-    await assert.rejects(runBackup(terminal, ['gone'], { voters: [], needsVoters: true }), /lacks all voters/);
+    await assert.rejects(runBackup(terminal, ['gone'], { voters }), /but is missing 2 of 3 voters \(b:7700, c:7700\)/);
+    await assert.rejects(runBackup(terminal, ['gone'], { voters: [], needsVoters: true }), /is missing all voters/);
     await runBackup(terminal, ['ready'], { voters });
-    assert.match(terminal.notes.join(), /lacks 1 of 3 voters \(c:7700\)/);
+    assert.match(terminal.notes.join(), /is missing 1 of 3 voters \(c:7700\)/);
   });
 
   it('copies the rest and fails if a stream has no leader after its timeout', async () => {
     const terminal = new KeptTerminal();
     await assert.rejects(
       runBackup(terminal, ['gone'], { unserved: ['stream s (on b)'] }),
-      /is written, but lacks stream s \(on b\)/,
+      /is written, but is missing stream s \(on b\)/,
     );
     assert.deepEqual(terminal.lines, ['copied a: 0 bytes']);
   });

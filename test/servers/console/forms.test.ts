@@ -163,7 +163,7 @@ describe('the forms of the console in Chromium', function inChromium() {
     await input('Format').waitFor();
     assert.equal(await input('Table').count(), 0);
     await tab.button('Test the connection').click();
-    await tab.see(/answers node hub/);
+    await tab.see(/responds to node hub/);
     assert.deepEqual([hookCalls, await textOf('bridge/hook')], [['HEAD'], undefined]);
     await tab.look('bridge');
     await apply();

@@ -296,7 +296,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
       .getByLabel('File', { exact: true })
       .setInputFiles({ name: 'boiler 2.10.bin', mimeType: 'application/octet-stream', buffer });
     await tab.button('Upload').click();
-    await tab.see('does not answer');
+    await tab.see('does not respond');
     assert.match(tab.faults.splice(0).join(), /^[^,]*ERR_FAILED[^,]*$/);
     await tab.look('upload');
     await tab.button('Upload').click();

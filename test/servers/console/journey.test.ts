@@ -208,7 +208,7 @@ describe("an operator's journey through the console, starting from an empty clus
     await input('Name').fill('hook');
     await input('Server').fill(hookUrl);
     await tab.button('Test the connection').click();
-    await tab.see(/answers node hub/);
+    await tab.see(/responds to node hub/);
     await apply();
     await link('Show the bridges').click();
     await tab.see('Delivered');

@@ -50,7 +50,7 @@ function toRevoke({ id, label, user }: TokenInfo): VNode {
     <Action
       label="Revoke"
       isDangerous
-      question={`The token "${label}" of ${user} ends at once, with all that it has open.`}
+      question={`The token "${label}" of ${user} ends immediately, with all that it has open.`}
       run={() => post('tokens/revoke', { id })}
     />
   );

@@ -108,7 +108,7 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
       </div>
       <Table
         name={`Servers of ${name}`}
-        empty="No part of the bridge answers."
+        empty="No part of the bridge responds."
         rows={parts.flatMap((part) => part.servers.map((server) => ({ part, server })))}
         columns={[
           ['Part', ({ part }) => part.part],

@@ -6,7 +6,9 @@ import { Notice } from '../../ui/basics.js';
 import { useWork } from '../../ui/forms.js';
 
 function resultToText({ server, node, isReached, note, tookMs }: Result): string {
-  const what = isReached ? `${server} answers node ${node} in ${tookMs} ms` : `${server} has failed from node ${node}`;
+  const what = isReached
+    ? `${server} responds to node ${node} in ${tookMs} ms`
+    : `${server} has failed from node ${node}`;
   return note === undefined ? `${what}.` : `${what}: ${note}`;
 }
 

@@ -86,7 +86,7 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
 
 function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): string {
   if (missing.length > 0) {
-    return `No address is known, because these nodes do not answer or are of an earlier release: ${missing.join(', ')}.`;
+    return `No address is known, because these nodes do not respond or are of an earlier release: ${missing.join(', ')}.`;
   }
   if (userPrefix !== '') return 'No MQTT listener lets your devices log in. Ask the operator of the cluster.';
   if (listeners.length === 0) return 'No node accepts devices by MQTT. Start one with --mqtt HOST:PORT.';

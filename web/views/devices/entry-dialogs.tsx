@@ -172,7 +172,7 @@ function TypedSettings({ of }: { of: ReturnType<typeof listTypedSettings> }): VN
 }
 
 const overlaps = [
-  ['', 'Ends at once, and the device is disconnected'],
+  ['', 'Ends immediately, and the device is disconnected'],
   ['3600000', 'Counts for 1 more hour'],
   ['86400000', 'Counts for 1 more day'],
   ['604800000', 'Counts for 7 more days'],

@@ -70,7 +70,7 @@ export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions 
     outlet = new ClusterOutlet(owner, outletDeps, read(clusterBusFields, options, { allowsUnknown: true }));
     return outlet;
   });
-  assert(outlet !== undefined, 'the bus makes its outlet at once');
+  assert(outlet !== undefined, 'the bus makes its outlet synchronously');
   const isHooked = (options.hooks?.onPublish ?? options.hooks?.allow) !== undefined;
   const forwarding = new Forwarding({ clock: deps.clock, self: deps.self.name, core, outlet, isHooked });
   return Object.assign(toClusterBus(core, outlet, deps), { forwarding });

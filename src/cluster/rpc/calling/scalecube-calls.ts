@@ -81,6 +81,6 @@ function findError(payload: PayloadView, format: ScalecubeHeaders): object | und
     const details = { errorType: Number(errorType), errorCode: readField(body, 'errorCode') };
     return { message: readField(body, 'errorMessage'), details };
   } catch (cause) {
-    return { code: 'protocol', message: `the answer is malformed (${errorText(cause)}); check the option metadata` };
+    return { code: 'protocol', message: `the response is malformed (${errorText(cause)}); check the option metadata` };
   }
 }

@@ -148,7 +148,7 @@ export class StreamPort implements ResponsePort, StreamSink {
 
   onCancel(): void {
     this.#accountCall?.end();
-    this.call?.cancel(new ClusterError('cancelled', 'the caller wants no answer any more'));
+    this.call?.cancel(new ClusterError('cancelled', 'the caller wants no response any more'));
     // For a channel the caller's own items end too.
     this.#stream.cancel();
   }

@@ -129,7 +129,7 @@ function* filterMatching(messages: Iterable<Message>, filter: string): Generator
 export function noResponseError(): ClusterError {
   return new ClusterError(
     'unavailable',
-    'a part of the MQTT broker did not answer; check the nodes with scalebus members, and try again',
+    'a part of the MQTT broker did not respond; check the nodes with scalebus members, and try again',
   );
 }
 

@@ -127,7 +127,7 @@ export class GatewayServer implements NetworkComponent {
         const result: unknown = allows(device);
         if (typeof result === 'boolean') return result;
         // A promise is truthy, and would allow every device.
-        this.#deps.logger.error('`allows` of the authenticate hook must return true or false at once', fields);
+        this.#deps.logger.error('`allows` of the authenticate hook must return true or false synchronously', fields);
       } catch (error) {
         this.#deps.logger.error('`allows` of the authenticate hook failed', { ...fields, error });
       }

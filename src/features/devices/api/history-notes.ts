@@ -72,7 +72,7 @@ export class HistoryNotes {
     const { bus, durablePublisher, log } = this.#deps;
     const below = device === undefined ? '' : `/${topicSegment(toOwnName(product))}/${topicSegment(device)}`;
     const topic = `${busRootOf(findTenant(product))}/scalebus/history${below}/${kind}`;
-    const warn = (error: unknown): void => log.warn('the history lacks a command or an alarm', { topic, error });
+    const warn = (error: unknown): void => log.warn('the history is missing a command or an alarm', { topic, error });
     try {
       if (durablePublisher === undefined) {
         bus().publish(topic, value, { headers });

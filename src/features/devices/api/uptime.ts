@@ -189,7 +189,7 @@ class NodeUptime implements Uptime {
       this.#uptimeSpans.add(shift(spans, parts.clock.now()));
     } catch (error) {
       this.#queriedNodes = new Set([...this.#queriedNodes].filter((one) => one !== node));
-      parts.logger.debug('a node has not told its uptime, and is asked again', { peer: node, error });
+      parts.logger.debug('a node has not reported its uptime, and is asked again', { peer: node, error });
     }
     this.#openCalls -= 1;
   }

@@ -9,7 +9,7 @@ export function printRemoval(
 ): void {
   if (!wasKnown && !history) throw unknownDevice(device);
   const subject = wasKnown ? `removed ${device}; its history` : `the history of ${device}`;
-  const text = history ? `${subject} is hidden from all answers, and its erasure is queued` : `removed ${device}`;
+  const text = history ? `${subject} is hidden from all results, and its erasure is queued` : `removed ${device}`;
   print({ device, removed: true }, text);
 }
 

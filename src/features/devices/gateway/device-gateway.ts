@@ -322,8 +322,8 @@ export class DeviceGateway implements Startable {
   #onResponseFailed(client: DeviceClient, error: unknown): void {
     const reason = errorText(error);
     this.#counters.answersFailed += 1;
-    this.#logDevice({ client }, 'dropped', `an answer was not sent: ${reason}`);
-    this.#warn(client, 'an answer to a device was not sent', { reason });
+    this.#logDevice({ client }, 'dropped', `a response was not sent: ${reason}`);
+    this.#warn(client, 'a response to a device was not sent', { reason });
   }
 
   /**

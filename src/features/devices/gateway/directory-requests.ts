@@ -155,7 +155,7 @@ function toFailure(
   const { code, message: text } =
     error instanceof ClusterError ? error : { code: 'internal', message: 'the node failed' };
   const why = withoutCode(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
-  host.reportDrop(device, `a question failed: ${errorText(error)}`);
+  host.reportDrop(device, `a request failed: ${errorText(error)}`);
   return message.response === undefined
     ? { error: { code, message: why } }
     : { outcome: outcomes[code] ?? 'retry', why };

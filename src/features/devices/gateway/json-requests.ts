@@ -13,10 +13,10 @@ const ticketLengthMax = 4096;
 
 /** Decodes a device request of the JSON protocol. */
 export function decodeRequest(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
-  if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
+  if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a request is a JSON object, such as {"id":"1"}' };
   const { id } = input;
   if (id !== undefined && typeof id !== 'number' && (typeof id !== 'string' || id.length > idLengthMax)) {
-    return { fault: 'payload-invalid', why: `the id of a question is a string of up to ${idLengthMax} characters` };
+    return { fault: 'payload-invalid', why: `the id of a request is a string of up to ${idLengthMax} characters` };
   }
   const request = readInput(name, input);
   if ('fault' in request) return request;

@@ -88,5 +88,5 @@ export class RequestLimiter {
 }
 
 function tooMany(): ClusterError {
-  return new ClusterError('overloaded', 'too many questions are open: ask again in a few seconds');
+  return new ClusterError('overloaded', 'too many requests are open: try again in a few seconds');
 }

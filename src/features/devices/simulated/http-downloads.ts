@@ -78,7 +78,7 @@ export class HttpDownloads {
       const { statusCode = 0 } = response;
       if (statusCode !== 200 && statusCode !== 206) {
         response.destroy();
-        throw new ClusterError('rejected', `the server answers with status ${statusCode}`);
+        throw new ClusterError('rejected', `the server responds with status ${statusCode}`);
       }
       // A server that does not support ranges sends the whole file.
       if (statusCode === 200) at = 0;

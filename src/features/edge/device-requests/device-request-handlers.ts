@@ -29,7 +29,7 @@ export function deviceRequestHandlers(
     const { name } = edge;
     const count = open.get(name) ?? 0;
     if (count >= openMax) {
-      throw new ClusterError('overloaded', `edge ${name} has ${openMax} open questions: ask again in a few seconds`);
+      throw new ClusterError('overloaded', `edge ${name} has ${openMax} open requests: try again in a few seconds`);
     }
     open.set(name, count + 1);
     try {

@@ -59,5 +59,5 @@ async function findTarget(path: string, name: string): Promise<string> {
   if (found === undefined || found.isFile()) return path;
   if (found.isDirectory()) return join(path, toBaseName(name));
   // Refuse a device or a pipe, which the final rename would replace.
-  throw optionError('the path', 'give a file or a folder', path);
+  throw optionError('the path', 'give a file or a directory', path);
 }

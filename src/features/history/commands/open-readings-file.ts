@@ -90,7 +90,7 @@ async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
     // The callback can ignore errors, because they also reject the iteration.
     yield* pipeline(chunks, zlib.createGunzip({ chunkSize: chunkBytes }), () => undefined);
   } catch (error) {
-    throw invalid(`this compressed file is damaged or not complete: ${errorText(error)}`);
+    throw invalid(`this compressed file is corrupt or not complete: ${errorText(error)}`);
   }
 }
 

@@ -219,7 +219,7 @@ export class EmbeddedStore implements HistoryStore {
       there: (options: CallOptions) => once(there(options)),
     };
     for await (const result of this.#request(cancel, request)) return result;
-    throw new ClusterError('internal', 'the leader of a history gave no answer');
+    throw new ClusterError('internal', 'the leader of a history gave no response');
   }
 
   /**

@@ -181,7 +181,7 @@ export class HistoryLeader {
   ): AsyncGenerator<Item, void> {
     const { keepMs, keepSummariesMs, clock, streams } = this.#parts;
     if (this.#queries >= queriesMax) {
-      throw new ClusterError('overloaded', `history ${streams.history} answers ${queriesMax} questions already`);
+      throw new ClusterError('overloaded', `history ${streams.history} runs ${queriesMax} queries already`);
     }
     this.#queries += 1;
     try {
@@ -300,9 +300,9 @@ export class HistoryLeader {
     if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) {
       return { ...own, completeUntilMs, notes };
     }
-    const reason = isOwn ? 'has found a loss during the question' : 'has moved to another leader, which may have less';
+    const reason = isOwn ? 'has found a loss during the query' : 'has moved to another leader, which may have less';
     const details = { reason: 'less-complete' };
-    throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${reason}: ask again`, { details });
+    throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${reason}: try again`, { details });
   }
 
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {

@@ -36,7 +36,7 @@ export async function readParquet(
   options: FileOptions,
 ): Promise<ReadingsFile & { readonly rowCount: number }> {
   const metadata = await parquetMetadataAsync(source.file).catch((error: unknown) => {
-    throw invalid(`this Parquet file is damaged or not complete: ${errorText(error)}`);
+    throw invalid(`this Parquet file is corrupt or not complete: ${errorText(error)}`);
   });
   checkGroups(metadata, source.compressors);
   // Skip the columns in which pandas stores its row numbers.
@@ -85,7 +85,7 @@ async function* readRows(
     const [first, rowEnd] = [rowStart + 1, rowStart + Number(group.num_rows)];
     const objects = await parquetReadObjects({ ...source, metadata, parsers, rowStart, rowEnd }).catch(
       (error: unknown) => {
-        throw invalid(`the rows ${first} to ${rowEnd} are damaged: ${errorText(error)}`);
+        throw invalid(`the rows ${first} to ${rowEnd} are corrupt: ${errorText(error)}`);
       },
     );
     for (let at = 0; at < objects.length; at += batchRows) {

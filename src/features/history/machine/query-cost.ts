@@ -51,7 +51,7 @@ export function checkResultCost({ periods, series, aggregates }: ResultCost, cal
   if (series * aggregates > seriesMax) {
     throw new ClusterError(
       'too-large',
-      `the answer has at least ${series} series, and the limit for ${aggregates === 1 ? 'one aggregate' : `${aggregates} aggregates`} is ${Math.floor(seriesMax / aggregates)}: ${fewerSeries}`,
+      `the result has at least ${series} series, and the limit for ${aggregates === 1 ? 'one aggregate' : `${aggregates} aggregates`} is ${Math.floor(seriesMax / aggregates)}: ${fewerSeries}`,
     );
   }
   const values = periods * series * aggregates;
@@ -60,7 +60,7 @@ export function checkResultCost({ periods, series, aggregates }: ResultCost, cal
   const fewerPeriods = periods > 1 ? 'choose a longer `every` or a shorter range, ' : '';
   throw new ClusterError(
     'too-large',
-    `the answer has at least ${size}, and the limit is ${valuesMax}: ${fewerPeriods}${fewerSeries}`,
+    `the result has at least ${size}, and the limit is ${valuesMax}: ${fewerPeriods}${fewerSeries}`,
   );
 }
 

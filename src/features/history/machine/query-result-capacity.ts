@@ -37,7 +37,7 @@ export class QueryResultCapacity {
     if (result === largest || allBytes - largest.heapBytes <= this.#bytesMax) return;
     throw new ClusterError(
       'overloaded',
-      'other large answers of the history take too much of the heap: ask again later',
+      'other large results of the history take too much of the heap: try again later',
     );
   }
 

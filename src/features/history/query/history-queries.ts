@@ -278,7 +278,7 @@ export class HistoryQueries {
   #createContext(cancel: CancelToken): QueryContext {
     const pause = async (): Promise<void> => {
       await this.#yield();
-      if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the answer');
+      if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the result');
     };
     return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()), promised: new Map() };
   }

@@ -31,7 +31,7 @@ export async function backUp(work: GuestCommandRuntime, directory: string): Prom
       majority === undefined
         ? 'start these nodes, or declare them lost with scalebus lose'
         : 'it cannot be restored, so start them';
-    const text = `${directory} is written, but lacks ${listNames(missingData)}: ${todo}, and make another backup`;
+    const text = `${directory} is written, but is missing ${listNames(missingData)}: ${todo}, and make another backup`;
     throw new ClusterError('unavailable', text);
   }
 }
@@ -61,7 +61,9 @@ async function findMissingMajority(
   const unseen = voters.filter((voter) => !voting.some(({ address }) => address === voter));
   const description = `${missing} of ${voters.length} voters (${unseen.length > missing ? 'among ' : ''}${unseen.join(', ')})`;
   if (2 * missing >= voters.length) return description;
-  terminal.note(`the backup lacks ${description}; in a restore, a missing node starts with an empty data directory`);
+  terminal.note(
+    `the backup is missing ${description}; in a restore, a missing node starts with an empty data directory`,
+  );
   return undefined;
 }
 
@@ -129,12 +131,12 @@ async function fetchConditions(
       const { code, message } = ClusterError.from(error, 'internal');
       // The services of a node that is stopping, hanging or restarting stay listed for a while.
       if (!isTransient(error) && code !== 'not-found') throw error;
-      return missingNodeError(node, `it does not answer: ${withoutCode(message)}`, error);
+      return missingNodeError(node, `it does not respond: ${withoutCode(message)}`, error);
     }
   }
   return conditions;
 }
 
 function missingNodeError(node: string, why: string, cause?: unknown): ClusterError {
-  return new ClusterError('unavailable', `the backup would lack ${node}: ${why}`, { cause });
+  return new ClusterError('unavailable', `the backup would be missing ${node}: ${why}`, { cause });
 }

@@ -87,5 +87,5 @@ async function hash(chunks: AsyncIterable<Uint8Array>): Promise<string> {
 }
 
 function corruptionError(what: string): ClusterError {
-  return new ClusterError('damaged', `the backup is damaged: ${what}`);
+  return new ClusterError('damaged', `the backup is corrupt: ${what}`);
 }

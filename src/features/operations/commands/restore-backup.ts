@@ -176,7 +176,7 @@ async function withDirectories<Result>(
       const directory = await openDataDirectoryAt(pathOf(nodeName), { ...parts, nodeName });
       directories.set(nodeName, directory);
       if (directory.loss !== undefined) {
-        throw new ClusterError('damaged', `the state of ${nodeName} is damaged: ${directory.loss}`);
+        throw new ClusterError('damaged', `the state of ${nodeName} is corrupt: ${directory.loss}`);
       }
     }
     return await use(directories);

@@ -85,7 +85,7 @@ export class PeerClocks {
       this.#clocks.set(nameToClockId(name), { baseMs: wallMs - start - errorMs, errorMs });
       return true;
     } catch (error) {
-      logger.debug('a node with rules did not tell its time, and is asked again', { peer: name, error });
+      logger.debug('a node with rules did not report its time, and is asked again', { peer: name, error });
       return false;
     }
   }

@@ -71,7 +71,10 @@ export class PeerQueries implements RuleQueries {
       this.#timeout.recordResponse(sentMs);
       return reply;
     } catch (error) {
-      this.#node.parts.logger.debug('the owner of a key did not answer, so its events are forwarded', { owner, error });
+      this.#node.parts.logger.debug('the owner of a key did not respond, so its events are forwarded', {
+        owner,
+        error,
+      });
       return [];
     }
   }

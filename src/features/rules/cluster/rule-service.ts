@@ -137,7 +137,7 @@ async function callAll<T>(
 function noResponseError(name: string, missing: readonly string[]): ClusterError {
   return missing.length === 0
     ? unknownRule(name)
-    : new ClusterError('unavailable', `${missing.join(', ')} did not answer, and no other node has the rule ${name}`);
+    : new ClusterError('unavailable', `${missing.join(', ')} did not respond, and no other node has the rule ${name}`);
 }
 
 async function listAll(node: HostNode, after: string, limit: number): Promise<RulePage> {

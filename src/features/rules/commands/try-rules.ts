@@ -81,7 +81,7 @@ function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking 
   }
   for (const name of lacking) {
     terminal.note(
-      `every event lacks a field that rule ${name} needs; check the names, or add an event that has the fields`,
+      `every event is missing a field that rule ${name} needs; check the names, or add an event that has the fields`,
     );
   }
   if (lacking.length > 0 || rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {

@@ -23,7 +23,7 @@ export const secretMark = '\0';
  */
 export const secretNames = {
   env: { form: /^RULE_\w+$/, what: 'a variable that begins with RULE_' },
-  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the folder SCALEBUS_RULE_SECRETS, without a path' },
+  file: { form: /^\w[\w.-]*$/, what: 'the name of a file in the directory SCALEBUS_RULE_SECRETS, without a path' },
 };
 
 /**

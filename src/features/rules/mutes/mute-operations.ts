@@ -148,6 +148,6 @@ function readDate(name: string, text: string | undefined): number | undefined {
 function printChange({ print, terminal }: CommandRuntime, change: MuteChange): void {
   print(change, muteToLine(change));
   if (change.missing.length > 0) {
-    terminal.note(`${change.missing.join(', ')} did not answer, and will learn of it later`);
+    terminal.note(`${change.missing.join(', ')} did not respond, and will learn of it later`);
   }
 }

@@ -51,7 +51,7 @@ export class MissedRemovals {
     try {
       await this.#clear(this.#takeNext());
     } catch (error) {
-      this.#deps.logger.info('a rule could not look for removed devices; a later round retries', { error });
+      this.#deps.logger.info('a rule could not check for removed devices; a later round retries', { error });
     }
     this.#isRunning = false;
   }

@@ -271,7 +271,7 @@ export class LogStateStore implements StateStore, TableOwner {
     try {
       await this.stored();
     } catch (cause) {
-      this.#logger.error('the damage of the state log could not be noted yet', { cause });
+      this.#logger.error('the corruption of the state log could not be noted yet', { cause });
     }
   }
 

@@ -36,13 +36,13 @@ export async function readSavedRegistry(directories: DataDirectories): Promise<S
   );
   if (best === undefined) return undefined;
   if (found.some(({ data }) => data.group !== best.data.group)) {
-    throw new ClusterError('damaged', 'the folders of the backup have two different registries');
+    throw new ClusterError('damaged', 'the directories of the backup have two different registries');
   }
   const nodes = new Map(found.map(({ node, data }) => [data.id, node]));
   const voters = best.log.voters.map(({ id, address }) => ({ node: nodes.get(id), address }));
   const missing = voters.flatMap(({ node, address }) => (node === undefined ? address : []));
   if (2 * missing.length >= voters.length) {
-    throw new ClusterError('damaged', `the backup has no majority of the voters: it lacks ${missing.join(', ')}`);
+    throw new ClusterError('damaged', `the backup has no majority of the voters: it is missing ${missing.join(', ')}`);
   }
   // While a voter that has lost its disk is replaced, its address is listed twice. The later entry is the new one.
   return { newest: best.data, voters: [...new Map(voters.map((voter) => [voter.address, voter])).values()] };

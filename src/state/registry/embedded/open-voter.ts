@@ -116,7 +116,7 @@ async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, err
   const corruption = withoutCode(error.message);
   const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
   if (!isAlone) {
-    logger.error('the data of this voter is damaged, so it joins as a new voter: check the disk', {
+    logger.error('the data of this voter is corrupt, so it joins as a new voter: check the disk', {
       damage: corruption,
     });
     return newVoter(deps);
@@ -124,7 +124,7 @@ async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, err
   if (!acceptCorruption) {
     const advice =
       'Restore the data directory from a copy, or continue with what is readable: --registry-accept-damage (in a program: registry.acceptDamage)';
-    throw new ClusterError('damaged', `the data of the only voter is damaged: ${corruption}. ${advice}`, {
+    throw new ClusterError('damaged', `the data of the only voter is corrupt: ${corruption}. ${advice}`, {
       cause: error,
     });
   }

@@ -40,7 +40,7 @@ export async function readResourceFiles(
 async function listFiles(path: string): Promise<readonly string[]> {
   if (!(await stat(path)).isDirectory()) return [path];
   const names = (await readdir(path)).filter((name) => /^[^.].*\.ya?ml$/i.test(name));
-  if (names.length === 0) throw new ClusterError('invalid-options', `the folder ${path} has no .yaml file`);
+  if (names.length === 0) throw new ClusterError('invalid-options', `the directory ${path} has no .yaml file`);
   return names.toSorted().map((name) => join(path, name));
 }
 

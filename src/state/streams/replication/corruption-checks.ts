@@ -44,7 +44,7 @@ export class BackgroundCheck {
       this.#dueMs = clock.now() + (this.#hasFoundCorruption ? 10 * firstCheckMs : checkIntervalMs);
       this.#hasFoundCorruption = false;
     } catch (error) {
-      logger.info('the check of a stream for damage continues later', { stream: this.#held.row.stream, error });
+      logger.info('the check of a stream for corruption continues later', { stream: this.#held.row.stream, error });
       this.#dueMs = clock.now() + firstCheckMs;
     }
   }

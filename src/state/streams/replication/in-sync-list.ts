@@ -211,7 +211,7 @@ export class InSyncList {
       if ((await strict?.refresh(firstTerm.id)) === false) this.#isDeposed = true;
       this.#registrySeenAtMs = this.#parts.clock.now();
     } catch (error) {
-      this.#parts.logger.debug('the registry did not answer for a stream', { stream: held.row.stream, error });
+      this.#parts.logger.debug('the registry did not respond for a stream', { stream: held.row.stream, error });
     }
   }
 

@@ -216,7 +216,7 @@ export class Repairs {
     if (this.#lost?.first === first) this.#lost.clear();
     this.#waitsUntilMs = undefined;
     const fields = { stream: this.#stream.row.stream, from: first, records: next - first };
-    this.#parts.logger.warn('damaged records of a stream were repaired from another node: check the disks', fields);
+    this.#parts.logger.warn('corrupt records of a stream were repaired from another node: check the disks', fields);
     return batches;
   }
 

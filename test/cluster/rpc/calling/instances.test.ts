@@ -85,7 +85,7 @@ describe('reachable service instances', () => {
     await simulator.runAsync(100);
     const error = await failureOf(rpc.whenAvailable(v3, { timeoutMs: 500 }));
     assert.equal(error.code, 'incompatible');
-    assert.match(error.message, /version 2\.0\.0 is served, 3\.0\.0 is wanted/);
+    assert.match(error.message, /version 2\.0\.0 is served, 3\.0\.0 is expected/);
     assert.equal((await failureOf(rpc.client(v3).read('x'))).message, error.message);
   });
 

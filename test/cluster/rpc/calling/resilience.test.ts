@@ -210,7 +210,7 @@ describe('calls at their limits', () => {
     assert.deepEqual(told, [
       'method read is not raw there',
       'method read is not served by version 1.0.0',
-      'version 2.0.0 is served, 1.4.0 is wanted',
+      'version 2.0.0 is served, 1.4.0 is expected',
     ]);
     assert.equal(await settle(client.read(new Uint8Array(1)).catch(codeOf)), 'incompatible');
     assert.deepEqual(rpc.instances(wanted), []);

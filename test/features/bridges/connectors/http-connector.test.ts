@@ -35,7 +35,7 @@ describe('the HTTP connector', () => {
       `${headers.authorization}`,
     ]);
     const fields = { server: `http://127.0.0.1:${port}`, password: 'the-token', forwards };
-    assert.match((await rig.test(fields)).join(), /^true,it answers HEAD with status 405/);
+    assert.match((await rig.test(fields)).join(), /^true,it responds to HEAD with status 405/);
     assert.match((await rig.test({ ...fields, healthPath: '/up' })).join(), /^false,.*401.*Bearer \*\*\*/);
   });
 

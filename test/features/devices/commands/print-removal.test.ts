@@ -11,8 +11,8 @@ describe('the output of device rm', () => {
     const json = { device: 'a/1', removed: true };
     assert.deepEqual(printed, [
       [json, 'removed a/1'],
-      [json, 'removed a/1; its history is hidden from all answers, and its erasure is queued'],
-      [json, 'the history of a/1 is hidden from all answers, and its erasure is queued'],
+      [json, 'removed a/1; its history is hidden from all results, and its erasure is queued'],
+      [json, 'the history of a/1 is hidden from all results, and its erasure is queued'],
     ]);
   });
 });

@@ -172,7 +172,7 @@ describe('Sparkplug B', () => {
     const send = (body: Uint8Array) => hear('spBv1.0/g/NDATA/n', compressed(body).toString('hex')).join();
     match(send(gzipSync(Buffer.alloc(1_000_000))), /100 times/);
     match(send(gzipSync(Buffer.concat([largeBirth(5000), Buffer.alloc(2 ** 21)]))), /2 MiB/);
-    match(send(gzipSync(largeBirth(9)).subarray(0, 30)), /damaged/);
+    match(send(gzipSync(largeBirth(9)).subarray(0, 30)), /corrupt/);
   });
 
   it('decodes a truncated or mutated payload into messages or an error @slow', async () => {

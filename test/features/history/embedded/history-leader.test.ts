@@ -371,7 +371,7 @@ describe('the leader of an embedded history', () => {
     const readAll = await read(allTimes);
     const readYesterday = await read({ fromMs: history.todayMs - dayMs, toMs: history.todayMs });
     await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
-    await assert.rejects(readAll(), { code: 'unavailable', message: /has found a loss.* ask again/ });
+    await assert.rejects(readAll(), { code: 'unavailable', message: /has found a loss.* try again/ });
     assert.deepEqual(await readYesterday(), [at(history.todayMs - dayMs, 2)]);
     assert.deepEqual(await (await read(allTimes))(), [at(history.todayMs - dayMs, 2)]);
   });

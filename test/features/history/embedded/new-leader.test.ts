@@ -10,7 +10,7 @@ import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios
 import { LoneHistory } from './lone-history.js';
 
 const device = 'pump/1';
-const moved = { code: 'unavailable', message: /has moved to another leader, .* ask again/ };
+const moved = { code: 'unavailable', message: /has moved to another leader, .* try again/ };
 
 /** Asks a store through the answers that users get. `meanwhile` happens after a question has learned how complete it is. */
 class Asker {

@@ -261,7 +261,7 @@ describe('Parquet files of readings', () => {
       '2: the time is empty',
     ]);
     assert.match(String((await fromParquet(bytes))[0]), /^1: .*give --zone/);
-    await assert.rejects(fromParquet(bytes.subarray(0, 500)), /damaged or not complete/);
+    await assert.rejects(fromParquet(bytes.subarray(0, 500)), /corrupt or not complete/);
   });
 });
 
@@ -393,7 +393,7 @@ describe('a workbook', () => {
     await assert.rejects(openDeviceFile(path, {}), /give --sheet with one of these sheets: Readings, Devices$/);
     assert.match(String((await read({ sheet: 'Readings' }))[0]), /names no time zone/);
     await writeFile(path, openpyxlFile.subarray(0, 900));
-    await assert.rejects(read({}), /is not a workbook of the type .xlsx, or is damaged/);
+    await assert.rejects(read({}), /is not a workbook of the type .xlsx, or is corrupt/);
   });
 
   it('reads the dates of Strict Open XML the same in every system time zone', async () => {

@@ -68,7 +68,7 @@ export const httpConnector: BridgeEnd = {
         const response = await checkHealth(settings, server, context);
         if (response.status === 401 || response.status === 407) throw toError(response, context.clock.wallMs());
         if (response.status < 300) return undefined;
-        return `it answers HEAD with status ${response.status}; only a message shows whether it takes a POST`;
+        return `it responds to HEAD with status ${response.status}; only a message shows whether it takes a POST`;
       },
     };
   },

@@ -66,7 +66,7 @@ function inflate(body: Uint8Array): Uint8Array {
     return new Uint8Array(buffer, byteOffset, length);
   } catch (cause) {
     if (readField(cause, 'code') !== 'ERR_BUFFER_TOO_LARGE') {
-      throw new ClusterError('protocol', 'its compressed body is damaged, or is neither DEFLATE nor GZIP', { cause });
+      throw new ClusterError('protocol', 'its compressed body is corrupt, or is neither DEFLATE nor GZIP', { cause });
     }
     const why = 'it grows to more than 2 MiB or 100 times its size; switch compression off at the edge node';
     throw new ClusterError('too-large', why, { cause });

@@ -114,7 +114,7 @@ export class DeviceMachine {
     if (nowMs >= this.#eventMs) this.#sendEvent(at);
     if (nowMs < this.#dueMs) return;
     if (this.#state === 'waiting') this.#connect();
-    else if (this.#state === 'provisioning') this.#abortProvisioning(nowMs, 'provisioning got no answer');
+    else if (this.#state === 'provisioning') this.#abortProvisioning(nowMs, 'provisioning got no response');
     else {
       const { everyMs } = this.#plan;
       // Skip the reports that were missed while the process was busy.
@@ -329,7 +329,7 @@ function findJson(payload: Uint8Array): unknown {
 }
 
 function responseToError(body: unknown): string {
-  const error = readField(body, 'error') ?? 'the answer cannot be read';
+  const error = readField(body, 'error') ?? 'the response cannot be read';
   const text = readField(error, 'message') ?? error;
   return (typeof text === 'string' ? text : toJson(text)).slice(0, 200);
 }
