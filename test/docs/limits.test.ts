@@ -8,7 +8,7 @@ describe('the limits page', function limits() {
     const marks = [
       '<!--base/limits headersBytesMax-->',
       '<!--query-cost periodsMax-->',
-      '<!--file-answers downloadsMax-->',
+      '<!--download-handler downloadsMax-->',
     ];
     const line = (numbers: readonly string[]): string => numbers.map((one, at) => `${one}${marks[at]}`).join(', ');
     assert.equal(fillLimitNumbers(line(['1 KiB', '1', '1,000,000'])), line(['8 KiB', '50,000', '2,000']));
