@@ -244,8 +244,9 @@ function locate(value: unknown, ancestors: object[], replace?: Replacer): FoundE
   const replaced = replace === undefined || Array.isArray(value) ? value : replace(value);
   let error: FoundError | undefined;
   if (replaced === value || replaced === notData) error = locateInside(value, ancestors, replace);
-  else
+  else {
     error = hasOnlyFields(replaced) ? locateInside(replaced, ancestors, replace) : locate(replaced, ancestors, replace);
+  }
   ancestors.pop();
   return error;
 }

@@ -202,8 +202,9 @@ export class YamlDocument {
     // YAML reads HOCON without comments as one long string, and reports no error.
     const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
     const mistake = problem !== undefined || isHocon ? findCommonYamlMistake(this.text) : undefined;
-    if (mistake !== undefined)
+    if (mistake !== undefined) {
       return { ...mistake.place, message: `expected ${mistake.expected}, found ${mistake.found}` };
+    }
     if (problem === undefined) return undefined;
     const isPlaceholder = this.text.startsWith('${', problem.offset - 1);
     const message = isPlaceholder ? 'inside { } or [ ], a string with ${NAME} needs quotes' : problem.message;

@@ -213,8 +213,9 @@ export class ExpressionCompiler {
 
   #compilerFor({ text }: SourceText): ExpressionCompiler {
     const attributes = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
-    if (!attributes.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid)
+    if (!attributes.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid) {
       return this;
+    }
     this.#withAttributes ??= new ExpressionCompiler({ ...this.#scope, facts: attributes }, this.#report, this.used);
     return this.#withAttributes;
   }

@@ -93,8 +93,9 @@ function findHabit(text: string, offset: number): Mistake | undefined {
   for (const [pattern, replacement] of habits) {
     for (const match of plain.matchAll(pattern)) {
       const end = match.index + match[0].length;
-      if (match.index <= offset && offset <= end + 1)
+      if (match.index <= offset && offset <= end + 1) {
         return { offset: match.index, expected: replacement, found: match[0] };
+      }
     }
   }
   // Two words side by side are a sentence, not an expression.

@@ -112,8 +112,9 @@ export class ClockWatch {
         if (this.#isStopped) return;
         const [wallMs] = bytesToTimes(response);
         // After a pause of this process, a stale response can arrive before its timeout fires.
-        if (wallMs === undefined || clock.now() - requestedAt > retryMs)
+        if (wallMs === undefined || clock.now() - requestedAt > retryMs) {
           return this.#alarm.set(after(clock.now(), retryMs));
+        }
         this.#check.recordVote(addressToMachine(address), wallMs);
         this.#report();
       },

@@ -271,8 +271,9 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       throw this.options.data === undefined ? error : withAdvice(error, dataDirectoryAdvice);
     }
     // The pending `stop()` shuts the parts down.
-    if (this.stopRequested.cancelled)
+    if (this.stopRequested.cancelled) {
       throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
+    }
     this.#state = 'running';
     watchHealth(this);
     for (const { onRunning } of this.#declared) onRunning?.(this);

@@ -148,8 +148,9 @@ export class SimDisk {
    */
   lock(generation: number): () => void {
     if (generation !== this.#generation) return () => undefined;
-    if (this.#lockGeneration === this.#generation)
+    if (this.#lockGeneration === this.#generation) {
       throw new ClusterError('in-use', 'another simulated process has the folder');
+    }
     this.#lockGeneration = generation;
     return () => {
       if (this.#lockGeneration === generation) this.#lockGeneration = -1;

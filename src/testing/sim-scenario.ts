@@ -31,8 +31,9 @@ export function toOutcome(
   counts: SimOutcome['counts'],
 ): SimOutcome {
   // The run stopped at the broken invariant, so the checkers would only report unfinished work.
-  if (brokenInvariant !== undefined)
+  if (brokenInvariant !== undefined) {
     return { ok: false, faults: [errorToViolation(brokenInvariant)], fingerprint, counts };
+  }
   return { ok: violations.length === 0, faults: violations, fingerprint, counts };
 }
 

@@ -201,8 +201,9 @@ export class ClockCheck {
     else this.#votes.set(machine, { baseMs: wallMs - at, at });
     this.#refreshVotes();
     this.#fastPathFromMs = Infinity;
-    if (this.#probation !== undefined && this.fault?.kind === 'outvoted')
+    if (this.#probation !== undefined && this.fault?.kind === 'outvoted') {
       this.#probation = { baseMs: this.#systemBaseMs, since: at };
+    }
   }
 
   #isFastPath(machineMs: number): boolean {

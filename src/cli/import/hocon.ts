@@ -54,8 +54,9 @@ class HoconReader {
       const line = this.#line;
       const [first, ...inner] = this.#readPath(depth);
       const hasSign = this.#skip('=') || this.#skip(':');
-      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? ''))
+      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? '')) {
         throw this.#syntaxError('= or {');
+      }
       let value = { line, content: this.#readValue(depth + 1 + inner.length).content };
       for (const name of inner.toReversed()) value = { line, content: new Map([[name, value]]) };
       merge(object, first, value);
@@ -71,8 +72,9 @@ class HoconReader {
 
   #readKey(): string {
     const key = this.#readQuoted() ?? this.#take(bareKey);
-    if (key === undefined)
+    if (key === undefined) {
       throw this.#syntaxError(this.#peek() === undefined ? 'a closing }' : 'the name of a setting');
+    }
     return key;
   }
 
@@ -94,8 +96,9 @@ class HoconReader {
     if (text === undefined) throw this.#syntaxError('a value');
     this.#at = start + text.length;
     if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#syntaxError('quotes around a topic with #');
-    if (/\s=|\s\w+=/.test(text))
+    if (/\s=|\s\w+=/.test(text)) {
       throw this.#syntaxError('a comma between two settings, or quotes around a string with =');
+    }
     return text.trim();
   }
 

@@ -112,8 +112,9 @@ function convertBridge(block: HoconBlock, target: Target): object | undefined {
 }
 
 function readServers(block: HoconBlock): readonly string[] {
-  if (!block.names().includes('server'))
+  if (!block.names().includes('server')) {
     throw block.createError('server', 'an address, such as mqtt-tcp://broker:1883');
+  }
   const isHybrid = block.flag('hybrid_bridging') === true;
   if (!isHybrid) block.skip('hybrid_servers', 'hybrid_bridging is off');
   const addresses = ['server', 'backup_server', ...(isHybrid ? ['hybrid_servers'] : [])].flatMap((name) => {

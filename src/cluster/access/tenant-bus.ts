@@ -74,8 +74,9 @@ export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
     },
     request: async (topic, value, options) => toOwnMessage(tenant, await bus.request(toCluster(topic), value, options)),
     async *requestMany(topic, value, options) {
-      for await (const response of bus.requestMany(toCluster(topic), value, options))
+      for await (const response of bus.requestMany(toCluster(topic), value, options)) {
         yield toOwnMessage(tenant, response);
+      }
     },
     subscribe: (patterns, handler, options) => {
       const take = (event: BusEvent): unknown => {

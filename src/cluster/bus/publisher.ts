@@ -353,8 +353,9 @@ export class Publisher {
     const tenant = findBusTenant(routed.topic);
     // Charge the tenant: each rule is a group, and choosing its member costs this node time even if another node runs
     // it.
-    if (tenant !== undefined)
+    if (tenant !== undefined) {
       tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
+    }
     return this.#electAmongMany(routed, remoteGroups, except);
   }
 

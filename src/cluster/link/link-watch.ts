@@ -143,8 +143,9 @@ export class LinkWatch {
       route.quietChecks <= pingChecks ||
       this.#hasNewData(name, route) ||
       !this.#hasHealthyLink
-    )
+    ) {
       return 0;
+    }
     return (route.quietChecks - pingChecks) * this.#deps.dial.hello.options.watchMs;
   }
 
@@ -237,8 +238,9 @@ export class LinkWatch {
   }
 
   #decide(name: string, route: MemberRoute): void {
-    if (route.quietChecks >= reportChecks && route.link !== undefined)
+    if (route.quietChecks >= reportChecks && route.link !== undefined) {
       this.#reportSilent(route.link.peer, route.quietChecks);
+    }
     const waitChecks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldChecks;
     const overdueChecks = route.quietChecks - silentChecks - waitChecks;
     if (overdueChecks >= 0) this.#tryRelay(name, route, overdueChecks);

@@ -261,8 +261,9 @@ function findCrossSiteError(request: ConsoleRequest): string | undefined {
  * rebinding, in which a site points its own name at this machine.
  */
 function checkLocal(request: ConsoleRequest): PlainResponse | undefined {
-  if (!isLoopbackHost(request.from))
+  if (!isLoopbackHost(request.from)) {
     return refusal(403, 'the console has no login, so it responds to only this machine');
+  }
   const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
   if (isLoopbackHost(host.replace(/^\[(.*)\]$/, '$1'))) return undefined;
   return refusal(403, `the console has no login, so it responds only under localhost and 127.0.0.1, not under ${host}`);

@@ -457,8 +457,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { remote, certificate } = connection;
     const { user, password } = connect;
     const nextStep = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
-    if (nextStep === undefined)
+    if (nextStep === undefined) {
       return this.violate(codes.authMethod, 'its authentication method is not known any more');
+    }
     this.#exchange = new AuthExchange({
       method,
       nextStep,

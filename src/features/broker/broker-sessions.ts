@@ -125,9 +125,9 @@ export class BrokerSessions {
     cluster.outbox.post([slot], opening, (response) => {
       const proceed = (isPrepared: boolean): void =>
         this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
-      if (response.kind === 'done' && response.code === codes.takenOver)
+      if (response.kind === 'done' && response.code === codes.takenOver) {
         void this.#takeOver(connection, request, onOpened);
-      else if (asked === undefined || response.kind !== 'opened') proceed(true);
+      } else if (asked === undefined || response.kind !== 'opened') proceed(true);
       else void asked.prepareFilters(response.subscriptions, []).then(proceed);
     });
   }

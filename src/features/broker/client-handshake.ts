@@ -256,12 +256,13 @@ export class ClientHandshake implements PacketHandlers {
       !this.#context.gate.clientIds.allows(admission.user ?? connect.user, this.#clientId)
     ) {
       this.#refuse(connect, codes.clientIdInvalid, 'the option clientIds does not give this client id to its user');
-    } else
+    } else {
       this.#admitAfterBacklog(
         admission.user === undefined ? connect : { ...connect, user: admission.user },
         admission,
         authProperties,
       );
+    }
   }
 
   /**

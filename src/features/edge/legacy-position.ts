@@ -29,7 +29,8 @@ export async function migrateLegacyPosition(
   }
   if (lives === undefined || isMigrated) return;
   const position = await local.transferPosition(target, log);
-  if (position > 1 && position <= next)
+  if (position > 1 && position <= next) {
     await local.transfer(target, skipTo(generationAt(lives, position - 1).id, position));
+  }
   await local.transfer(target, skipTo(mark, 2));
 }

@@ -18,8 +18,9 @@ export async function announceCarrier(host: FeatureHost, edge: string): Promise<
     timeoutMs: silentMs,
   });
   for (const response of responses) {
-    if (response.kind !== 'value')
+    if (response.kind !== 'value') {
       host.environment.logger.debug('a node does not check the links of an edge', response);
+    }
   }
 }
 

@@ -23,8 +23,9 @@ export async function* download(
   checkInteger('length', length, 0, Number.MAX_SAFE_INTEGER);
   const expected = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
   const { size, sha256 } = await callWithDeadline(caller, wires.info, { name });
-  if (sha256 !== (expected ?? sha256))
+  if (sha256 !== (expected ?? sha256)) {
     throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);
+  }
   checkInteger('offset', start, 0, size);
   const end = Math.min(size, start + length);
   const hash = start === 0 && end === size ? createHash('sha256') : undefined;

@@ -108,8 +108,9 @@ export class HubCache {
 
   stop(): void {
     this.#stopRounds?.();
-    for (const entry of this.#entries.values())
+    for (const entry of this.#entries.values()) {
       end(entry, new ClusterError('unavailable', 'this node of the edge stops'));
+    }
   }
 
   async open({ ticket: text, asker }: { readonly ticket: string; readonly asker: string }): Promise<Seal> {
@@ -285,8 +286,9 @@ export class HubCache {
       const idleMs = clock.now() - entry.usedAtMs;
       try {
         if (idleMs >= unusedMs) await this.#drop(entry);
-        else if (idleMs <= roundMs && entry.seal)
+        else if (idleMs <= roundMs && entry.seal) {
           await this.#parts.hub().describe(this.#createToken(entry, entry.seal));
+        }
       } catch (error) {
         if (readField(error, 'code') === 'not-found') await this.#drop(entry);
         else logger.debug('the hub did not say whether it still has a file', { error });

@@ -40,8 +40,9 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
   const starting = definition && retryStart(host, () => histories.run(definition));
   // Do not wait with replication, which needs the registry and other nodes. They are available only after this node has
   // started.
-  if (starting && replicationFactorOf(host) === undefined)
+  if (starting && replicationFactorOf(host) === undefined) {
     await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
+  }
   return {
     histories,
     stop: async () => {

@@ -135,8 +135,9 @@ export class JobWorker {
   async #work(): Promise<number> {
     const { registry, clock } = this.#job;
     const session = await registry.session();
-    if (session !== this.#session && this.#activeAttempts.size > 0)
+    if (session !== this.#session && this.#activeAttempts.size > 0) {
       await endsInTime(clock, catchUpMs, this.#allEnded());
+    }
     this.#session = session;
     if (this.#watch?.closed !== false && this.#leaving === undefined) this.#startWatch();
     while (this.#boardRevision >= this.#requiredRevision && session.isValid && this.#leaving === undefined) {

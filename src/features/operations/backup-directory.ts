@@ -48,8 +48,9 @@ export async function writeBackup(
       sizes.set(node, (sizes.get(node) ?? 0) + bytes);
     };
     await copyCluster({ ...source, id: randomUUID(), write });
-    if (metadata !== undefined)
+    if (metadata !== undefined) {
       await add(join(draft, metadataFile), [textToBytes(JSON.stringify({ format: 1, ...metadata }))]);
+    }
     await writeFile(join(draft, sumsFile), sums.join(''), { flush: true });
     return sizes;
   });

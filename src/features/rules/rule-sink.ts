@@ -74,8 +74,9 @@ export class RuleSink {
       const { headers, source } = delivered;
       const shared = new SharedEvent(delivered.topic, delivered.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, delivered.value, filter.patterns) : shared;
-      if (delivered.timeMs !== undefined)
+      if (delivered.timeMs !== undefined) {
         return this.#takeAt(event, delivered.id, delivered.timeMs, role !== undefined);
+      }
       if (role === undefined) return this.#takeOnce(event, delivered.id);
       return this.#take(event, delivered.id, isOwn) ?? undefined;
     };

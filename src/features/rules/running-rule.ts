@@ -169,8 +169,9 @@ export class RunningRule {
    */
   async run(next: CompiledRule): Promise<void> {
     const { deps, options, tenancy, replication } = this.#parts;
-    for (const warning of next.findWarnings())
+    for (const warning of next.findWarnings()) {
       deps.logger.warn('a rule is doubtful', { file: next.file, doubt: warning });
+    }
     const notifySteps = new NotifySteps(this.messages);
     const runActions = this.#buildActions(next, notifySteps);
     if (notifySteps.senders.size > 0) await this.messages.open(notifySteps);

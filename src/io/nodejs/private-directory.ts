@@ -25,8 +25,9 @@ export async function makePrivate(root: string, logger: Logger): Promise<void> {
 }
 
 async function restrictIfOnlyData(root: string): Promise<void> {
-  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end)/.test(name)))
+  if ((await readdir(root)).every((name) => /^(?:scalebus\.json|logs$|lock-|state-end)/.test(name))) {
     await restrictAccess(root);
+  }
 }
 
 async function restrictAccess(directory: string): Promise<void> {

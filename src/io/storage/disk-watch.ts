@@ -80,8 +80,9 @@ export class DiskWatch {
    */
   noteWrite(bytes: number): void {
     this.#bytesSincePoll += bytes;
-    if (this.#bytesSincePoll < mebibyte / 4 || this.#bytesSincePoll < headroomOf(this.#space).untilFullBytes / 2)
+    if (this.#bytesSincePoll < mebibyte / 4 || this.#bytesSincePoll < headroomOf(this.#space).untilFullBytes / 2) {
       return;
+    }
     this.#bytesSincePoll = 0;
     this.poll().catch((cause: unknown) => this.#logger.debug('the space of the disk is not known', { cause }));
   }

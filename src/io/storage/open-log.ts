@@ -54,8 +54,9 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
   for (const { name, bytes } of entries) {
     const segment = readSegmentName(name, bytes);
     if (segment !== undefined) segments.push(segment);
-    else if (name.endsWith(draftSuffix) && !isStartMarker(name))
+    else if (name.endsWith(draftSuffix) && !isStartMarker(name)) {
       await location.files.remove(`${location.folder}/${name}`);
+    }
   }
   const found = await findEnds(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
   const note = new StartMarker(location, entries);

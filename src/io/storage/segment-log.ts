@@ -326,8 +326,9 @@ export class SegmentLog implements Log, ReadableLog {
     this.#maintenanceCount += 1;
     // Sync an active log occasionally even if its durability does not require it, to shorten the recovery scan after a
     // power failure.
-    if (wasUsed && this.#maintenanceCount % maintenanceRunsPerSync === 0 && syncedNext < next)
+    if (wasUsed && this.#maintenanceCount % maintenanceRunsPerSync === 0 && syncedNext < next) {
       this.#writer.requestSync(this.#disk);
+    }
     if (!wasUsed) this.files.forgetRecent();
     if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
     if (this.#readers === undefined) this.files.forgetIndexes();

@@ -31,8 +31,9 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))
       : directory.isPreferredLeader(queue) || directory.findPreferredLeaders(queue).length > 0;
   if (!(await dataOwnersOf(host).stillExists(id))) {
-    for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += pollIntervalMs)
+    for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += pollIntervalMs) {
       await sleep(clock, pollIntervalMs);
+    }
   }
   if (!isRunning()) return;
   const todo = `delete the ${kind} first, or give --yes to lose what the stream holds`;

@@ -192,8 +192,9 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     this.#wait();
     const { clock } = this.#context;
     if (this.#redirects < redirectsMax) this.#resumeQueue();
-    else if (this.#redirects < 4 * redirectsMax)
+    else if (this.#redirects < 4 * redirectsMax) {
       clock.setTimer(after(clock.now(), this.#redirects), () => this.queue.resume());
+    }
   }
 
   fail(error: ClusterError, ran: boolean): void {

@@ -118,8 +118,9 @@ function registerNode(
       if (state !== 'connected') return;
       retryUntilAborted(clock, stopped.signal, () => registry.register(service, options.tags)).catch(
         (error: unknown) => {
-          if (!stopped.signal.aborted)
+          if (!stopped.signal.aborted) {
             logger.error('this node could not be listed in the directory', { service, error });
+          }
         },
       );
     },

@@ -196,8 +196,9 @@ function pickFiles(
 function refuseCapitals(fields: readonly string[]): void {
   for (const field of fields) {
     const lowercase = field.toLowerCase();
-    if (field !== lowercase && (lowercase === 'kind' || lowercase === 'name'))
+    if (field !== lowercase && (lowercase === 'kind' || lowercase === 'name')) {
       throw invalid(`write ${lowercase} in small letters`);
+    }
   }
 }
 

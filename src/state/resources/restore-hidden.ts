@@ -36,8 +36,9 @@ export async function restoreHidden(
     for (const [path, value] of hidden) {
       const old = nodeAt(stored, toStoredPath(document, shown, path));
       const place = rangeWithTag(value, parsed);
-      if (isScalar(old) && old.tag !== '!file')
+      if (isScalar(old) && old.tag !== '!file') {
         replacements.push([place, formatValue(old, stored.text, parsed, place)]);
+      }
       await reading.pause?.();
     }
   }

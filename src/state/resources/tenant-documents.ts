@@ -42,8 +42,9 @@ export function checkTenant({ kind, name, tenant }: DocumentNames, sourceTenant:
   }
   if (findTenant(name) !== undefined) throw optionError('name', 'give a name that does not begin with tenant--', name);
   if (tenant === undefined || !tenantKinds.has(kind)) return;
-  if (sourceTenant !== undefined && tenant !== sourceTenant)
+  if (sourceTenant !== undefined && tenant !== sourceTenant) {
     throw optionError('tenant', `give ${sourceTenant}, or none`, tenant);
+  }
   if (typeof tenant !== 'string' || !tenantName.pattern.test(tenant)) {
     throw optionError('tenant', `give ${tenantName.expected}`, tenant);
   }

@@ -203,8 +203,9 @@ export class SinkList {
       const known = this.#revisions.get(sinksRoot) ?? 0;
       // The list may be ahead of the response if the watch has delivered a change meanwhile. If it was already ahead
       // before, it belongs to an earlier registry.
-      if (known === expected || (known > expected && this.#updateCount > updateCount))
+      if (known === expected || (known > expected && this.#updateCount > updateCount)) {
         return this.#renew(requestedAtMs);
+      }
       const mayCatchUp = known < expected && this.#watch?.closed === false && clock.now() < untilMs;
       if (!mayCatchUp) return this.read();
       await waitFor(clock, untilMs - clock.now(), (done) => this.#updates.add(done));

@@ -393,8 +393,9 @@ export class ProgramRun implements Sandboxed {
   }
 
   #record(describe: () => Omit<StoryLine, 'atMs'>): void {
-    if (this.#settings.recordsStory === true && !this.isOver)
+    if (this.#settings.recordsStory === true && !this.isOver) {
       this.#story.push({ atMs: this.time.nowMs, ...describe() });
+    }
   }
 
   #fail(node: string, what: string, error: unknown, isFinal = false): void {

@@ -80,8 +80,9 @@ export class LaneFrames {
   }
 
   #writeEvent(event: OutEvent, number: number, isFirst: boolean): void {
-    if (!this.#isTopicSent(event.topicId) || event.definitions > this.#definitionsSent)
+    if (!this.#isTopicSent(event.topicId) || event.definitions > this.#definitionsSent) {
       this.#writeDictionaryEntries(event);
+    }
     if (isFirst || number !== this.lastAnnounced + 1) {
       frameRun.write();
       writeNumberRecord(frameWriter, recordKind.base, number);

@@ -258,8 +258,9 @@ export class OutLane implements LaneStreamOwner {
 
   onLost(failure?: StreamFault): void {
     const wasReady = this.#stream?.isReady === true;
-    if (failure !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked)
+    if (failure !== undefined && wasReady && this.#frames.lastAnnounced > this.#window.acked) {
       this.#stuck.ended(failure);
+    }
     if (this.#phase === 'retired') {
       this.end();
       return;

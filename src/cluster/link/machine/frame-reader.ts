@@ -23,9 +23,9 @@ export class FrameReader {
 
   /** Reads a chunk. The bytes that `out` gets are valid only during the call. */
   read(chunk: Uint8Array, out: FrameTarget): void {
-    if (this.#state === 'reading')
+    if (this.#state === 'reading') {
       this.#bufferRest(chunk, this.#readWhole(chunk, this.#finishPartial(chunk, out), out), out);
-    else if (this.#state === 'held') this.#hold(chunk, out);
+    } else if (this.#state === 'held') this.#hold(chunk, out);
   }
 
   /** Stops reporting frames until `release`. Bytes that arrive meanwhile are copied, up to `frameMaxBytes`. */

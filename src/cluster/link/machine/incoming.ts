@@ -77,13 +77,14 @@ export class Incoming {
       case frame.typeRequestStream:
       case frame.typeRequestChannel:
         if (end - at < 4) this.#host.onMalformed();
-        else
+        else {
           this.#onRequest(
             id,
             typeAndFlags,
             frame.readI32(bytes, at),
             this.#viewPayload(typeAndFlags, bytes, at + 4, end),
           );
+        }
         return true;
       case frame.typeRequestN:
         if (end - at < 4) this.#host.onMalformed();

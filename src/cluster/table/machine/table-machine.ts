@@ -263,8 +263,9 @@ export class TableMachine {
   /** Queues a response. At most one is pending for each table: `full` replaces `pull`, which replaces `held`. */
   #queueResponse(link: LinkState, name: string, response: ReaderResponse, out: TableEffects): void {
     const waiting = link.answers.get(name);
-    if (waiting === undefined || responsePriority[response] > responsePriority[waiting])
+    if (waiting === undefined || responsePriority[response] > responsePriority[waiting]) {
       link.answers.set(name, response);
+    }
     out.wake();
   }
 

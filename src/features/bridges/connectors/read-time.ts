@@ -35,8 +35,9 @@ export function readTime(value: unknown): ExactTime {
 }
 
 function findTime(value: unknown): ExactTime | undefined {
-  if (typeof value === 'string')
+  if (typeof value === 'string') {
     return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? parseDigits(value) : parseIsoTime(value);
+  }
   if (!isTimeValue(value)) return undefined;
   const count = Number(value);
   // Read times before 1970 and from 1973 on as milliseconds, because they can be a date of birth. Numbers in between

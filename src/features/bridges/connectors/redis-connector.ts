@@ -226,9 +226,9 @@ class RedisLink {
   #take(message: ReceivedMessage, deliver: Deliver): void {
     const bytes = message.payload.length + 200;
     this.#waitingBytes += bytes;
-    if (this.#waitingBytes <= waitingBytesMax)
+    if (this.#waitingBytes <= waitingBytesMax) {
       deliver([message]).then(() => (this.#waitingBytes -= bytes), this.#onLost);
-    else {
+    } else {
       this.#onLost(
         new ClusterError('overflow', 'messages of a Redis channel were lost because they came too fast: use a stream'),
       );

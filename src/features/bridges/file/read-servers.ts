@@ -79,8 +79,9 @@ function toServer(
   const path = address.path.replace(/\?.*/, '');
   // The path of a webhook is a secret, however short. A server's error may quote the whole path or only its token.
   const hidesPath = scheme.startsWith('http') && path.length > 1;
-  if (hidesPath)
+  if (hidesPath) {
     for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.register(part);
+  }
   const label = hidesPath ? url.replace(/^([^/]*\/\/[^/]*)\/.*$/s, '$1/***') : url.replace(/\?.*/, '');
   return { url, scheme, label, open, readTls: () => readTls(own.tls ?? common.tls) };
 }

@@ -145,8 +145,9 @@ export class MqttLink implements BridgeLink {
         this.#client.machine.ping(context.clock.now());
       },
       message: (packet) => {
-        if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === defaultServerQueueSize)
+        if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === defaultServerQueueSize) {
           this.#warnOfRetained();
+        }
         this.#inbox.add(packet);
       },
       skipped: (packet) => {

@@ -124,8 +124,9 @@ export class LoginQueue {
     if (beganMs === undefined) return;
     this.#running.delete(login);
     const now = this.#clock.now();
-    if (isAdmitted && now < beganMs + this.#limit.overdueMs)
+    if (isAdmitted && now < beganMs + this.#limit.overdueMs) {
       this.#lastTimelyStartMs = Math.max(this.#lastTimelyStartMs, beganMs);
+    }
     if (isAdmitted) this.#lastDurationMs = now - beganMs;
     if (this.#waiting.size === 0 || now < this.#backlogUntilMs) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);

@@ -359,8 +359,9 @@ export class BrokerCluster {
       return this.retainedWrites.serve(request.slots).then((response) => ({ confirmed: [], answers: [response] }));
     }
     const responses: SlotResponse[] = [];
-    if (request.kind === 'offline')
+    if (request.kind === 'offline') {
       return this.#handlers.whenEventsArrived().then(() => ({ confirmed: [], answers: responses }));
+    }
     if (request.kind === 'notices') this.notices.receive(request, node);
     else if (request.kind === 'held') this.held.receive(request, node);
     else if (request.kind === 'reports') {
@@ -368,8 +369,9 @@ export class BrokerCluster {
     } else if ('clientIds' in request) {
       const { kind, clientIds } = request;
       for (const id of clientIds) responses.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
-    } else
+    } else {
       responses.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
+    }
     return Promise.resolve({ confirmed: [], answers: responses });
   }
 

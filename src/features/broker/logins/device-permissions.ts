@@ -104,8 +104,9 @@ export class DevicePermissions {
       const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
       // The id is substituted after the split, so that a `*` in it is not a wildcard.
       const toLiterals = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
-      if (patterns?.some((pattern) => matchesWildcardParts(toLiterals(pattern), attempt.clientId)) !== false)
+      if (patterns?.some((pattern) => matchesWildcardParts(toLiterals(pattern), attempt.clientId)) !== false) {
         return admission;
+      }
       const clientId = attempt.clientId.slice(0, loggedLengthMax);
       this.#log(device, 'id', `its client id ${clientId} is not allowed; change it, or clientIds of its product`);
       return { kind: 'refused', reason: 'not-authorized' };

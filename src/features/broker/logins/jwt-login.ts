@@ -54,8 +54,9 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       if (error instanceof errors.JWTExpired) return refuse(expired);
       if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
       // Only with a JWKS server can an error have a cause other than the token.
-      if (login.jwksUrl === undefined || tokenErrors.some((errorClass) => error instanceof errorClass))
+      if (login.jwksUrl === undefined || tokenErrors.some((errorClass) => error instanceof errorClass)) {
         return nextLogin;
+      }
       throw error;
     }
     const { acl, exp } = claims;

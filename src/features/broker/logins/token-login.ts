@@ -62,8 +62,9 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
         password: secret,
         isToken: true,
       });
-      if (admission.kind === 'admitted')
+      if (admission.kind === 'admitted') {
         return { ...admission, ...permissions.of(admission.user ?? '', admission.pass) };
+      }
       // The tenant form is tried second, because an ordinary token may also contain `@`, and no tenant may shadow it.
       const verdict = isBadCredentials(admission) ? await checkTenantToken(node, user, permissions) : admission;
       return isBadCredentials(verdict) ? nextLogin : verdict;

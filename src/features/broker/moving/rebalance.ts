@@ -61,8 +61,9 @@ export class Rebalance {
     const { nodes, loads } = await readLoads(this.#node, 5000);
     this.#shares = nodes.map((node) => {
       const load = loads.get(node);
-      if (load === undefined)
+      if (load === undefined) {
         throw new ClusterError('unavailable', `the broker of ${node} does not respond; try again`);
+      }
       const { clients, wills } = load;
       return { node, before: clients, clients, budget: this.#withWills ? clients : clients - wills };
     });

@@ -62,8 +62,9 @@ export class SysClientEvents {
   }
 
   #onEvent(event: BusEvent): void {
-    if (!isFromOtherCluster(event))
+    if (!isFromOtherCluster(event)) {
       this.#deps.publishHere(this.#toMessage(event.topic.endsWith('/online'), event.value));
+    }
   }
 
   #toMessage(isOnline: boolean, value: unknown): Message {

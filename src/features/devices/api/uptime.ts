@@ -153,8 +153,9 @@ class NodeUptime implements Uptime {
       // The span extends beyond the next tick. Otherwise a timer could expire between two ticks.
       if (listening.every(({ id }) => id.endsWith('-busy'))) this.#uptimeSpans.addQueue([fromAt, now + 2 * tickMs]);
       this.#queriedNodes = new Set(offers.map(({ node }) => node));
-      for (const node of this.#queriedNodes)
+      for (const node of this.#queriedNodes) {
         if (node !== name && queriedNodes?.has(node) !== true) void this.#fetchSpans(node);
+      }
     }
     this.#updatedAt = now;
     if (now >= this.#saveAt) this.#save();

@@ -177,8 +177,9 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   #wake(delayMs: number): void {
-    if (this.#writing.size < reconcilerLimits.writesMax)
+    if (this.#writing.size < reconcilerLimits.writesMax) {
       this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
+    }
   }
 
   #walkSoon(slot: number): void {

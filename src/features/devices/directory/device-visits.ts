@@ -96,8 +96,9 @@ export class DeviceVisits {
       reportRetry(this.#context, error);
       return false;
     });
-    if (!(await endsInTime(this.#context.clock, responseTimeoutMs, retains)) || (await retains))
+    if (!(await endsInTime(this.#context.clock, responseTimeoutMs, retains)) || (await retains)) {
       return this.#remember(node, visit);
+    }
     this.#incumbents.delete(keyOf(visit));
     return this.#search(visit);
   }
@@ -127,8 +128,9 @@ export class DeviceVisits {
   }
 
   #remember(node: string, visit: Visit): 'elsewhere' {
-    if (visit.isMessage)
+    if (visit.isMessage) {
       this.#incumbents.set(keyOf(visit), { node, until: after(this.#context.clock.now(), incumbentCacheMs) });
+    }
     return 'elsewhere';
   }
 

@@ -179,8 +179,9 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   #settle(slot: number, found: ReadonlySet<string>, arrivalsAtStart: number): boolean {
     let isSettled = true;
     for (const [name, watched] of this.#slots.get(slot) ?? []) {
-      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#settleMissing(slot, watched)))
+      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#settleMissing(slot, watched))) {
         isSettled = false;
+      }
     }
     return isSettled;
   }

@@ -73,8 +73,9 @@ export class EdgeDevices {
     const name = findName(this.#atHub(own));
     if (name === undefined) return undefined;
     this.#takeState(name, own, item);
-    if (!this.#devices.has(name) || this.#requestedDevices.has(own) || !this.#edge.mayReport(nameToRef(own)))
+    if (!this.#devices.has(name) || this.#requestedDevices.has(own) || !this.#edge.mayReport(nameToRef(own))) {
       return undefined;
+    }
     this.#requestedDevices.add(own);
     return { device: own, nowMs: this.#context.clock.wallMs() };
   }

@@ -19,9 +19,9 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     if (name === undefined || isFromOtherCluster(event)) return;
     const readString = (field: string): string => String(readField(value, field)).slice(0, 200);
     const claimFields = { node, epoch, isOld: true, clientId: readString('clientId') };
-    if (topic.endsWith('/offline'))
+    if (topic.endsWith('/offline')) {
       held.release(name, { ...claimFields, state: 'offline', reason: readString('reason') }, true);
-    else held.release(name, { ...claimFields, state: 'online', session: held.versions.next(clock.wallMs()) });
+    } else held.release(name, { ...claimFields, state: 'online', session: held.versions.next(clock.wallMs()) });
   };
   const patterns = ['online', 'offline'].map((state) => `/device/{product}/{device}/${state}`);
   return bus.subscribe(patterns, onEvent, {

@@ -168,8 +168,9 @@ export class OwnedRecords {
     const { name, before } = update;
     const after = this.reviewer?.revise(name, update.after) ?? update.after;
     const isSame = before.claim === after.claim && before.entry === after.entry && before.kept === after.kept;
-    if (isSame && !hasDesiredStateChanged(before, after))
+    if (isSame && !hasDesiredStateChanged(before, after)) {
       return after === update.after ? update : { name, before, after };
+    }
     const revision = Math.max(before.revision + 1, Math.floor(this.#context.clock.wallMs()) * 1000);
     return {
       name,

@@ -51,8 +51,9 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
       try {
         const decoded =
           definition.decode(bytes, new FrameContext<State>(bytes, topic, client.remote, connection.state)) ?? [];
-        for (const message of Array.isArray(decoded) ? decoded : [decoded])
+        for (const message of Array.isArray(decoded) ? decoded : [decoded]) {
           addItems(items, message, product, connection);
+        }
       } catch (error) {
         // `decode` refuses a frame by throwing, but these error types indicate a bug. The gateway logs their stack from
         // a non-enumerable `cause`, so the result stays plain data.

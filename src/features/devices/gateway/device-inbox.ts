@@ -133,8 +133,9 @@ export class DeviceInbox {
       }
       return outcome;
     };
-    if (this.#waiting.isCrowded && this.#client.isPooled !== true)
+    if (this.#waiting.isCrowded && this.#client.isPooled !== true) {
       return isOnlyWatching ? 'granted' : refuse('overloaded');
+    }
     const open = (verdict: DeviceVerdict, where: Whereabouts): SubscribeOutcome => {
       if (verdict !== 'admitted') return refuse('not-authorized');
       const previous = sessions.find(device);
@@ -279,8 +280,9 @@ export class DeviceInbox {
       const item = items[index];
       if (item === undefined || (typeof result === 'string' && isSkippedAfter(result, item))) continue;
       // Wait for the earlier items first, because a response to the device is often its acknowledgement.
-      if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more'))
+      if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) {
         return continueAfter(result, index);
+      }
       if (index > from && this.#isTurnUsedUp) {
         this.#delays += 1;
         const earlier = result;
@@ -560,8 +562,9 @@ export class DeviceInbox {
     if (outcome === 'overloaded') {
       return this.#refuse(message, outcome, `too many devices are connected already; ${name} is one more`);
     }
-    if (this.#identity === undefined && this.#deps.needsLogin)
+    if (this.#identity === undefined && this.#deps.needsLogin) {
       return this.#refuseAndClose(message, `${name} did not log in`);
+    }
     return this.#refuse(message, outcome, name);
   }
 

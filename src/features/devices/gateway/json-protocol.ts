@@ -53,8 +53,9 @@ export class JsonProtocol implements DeviceProtocol {
     const what = topic.slice(deviceEnd + 1);
     if (what === deviceTopics.report) return decodeReport(device, message);
     if (what === deviceTopics.reply) return withSender(device, decodeReply(device, payload));
-    if (what.startsWith(requestPrefix))
+    if (what.startsWith(requestPrefix)) {
       return decodeRequestMessage(device, what.slice(requestPrefix.length), message, client);
+    }
     const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
     return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicError(topic);
   }

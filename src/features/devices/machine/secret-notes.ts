@@ -162,8 +162,9 @@ function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rot
     .map((old) =>
       old.overlap.untilMs > overlap.untilMs ? { secret: old.secret, sinceMs: old.sinceMs, overlap } : old,
     );
-  if (earlier.length >= oldSecretsMax)
+  if (earlier.length >= oldSecretsMax) {
     return `${oldSecretsMax} old secrets still count: wait, or rotate without an overlap`;
+  }
   const old = [...earlier, { secret: present, sinceMs, overlap }].filter((one) => nowMs < one.overlap.untilMs);
   return withNote(secrets, name, { secret, sinceMs: overlap.sinceMs, old });
 }

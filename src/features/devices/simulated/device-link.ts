@@ -101,8 +101,9 @@ export class DeviceLink implements ClientOwner<Mark> {
   message(packet: PublishPacket): void {
     this.#client.machine.acknowledge(packet);
     if (this.#state === 'ready') this.#owner.onMessage(packet.topic, packet.payload);
-    else if ((this.#earlyMessages ??= []).length < waitingMax)
+    else if ((this.#earlyMessages ??= []).length < waitingMax) {
       this.#earlyMessages.push([packet.topic, new Uint8Array(packet.payload)]);
+    }
   }
 
   skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void {

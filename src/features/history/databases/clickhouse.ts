@@ -157,8 +157,9 @@ export class ClickHouse implements HistoryDatabase {
     if (remaining.length === 0) return remaining;
     // Version 18 does not have this column.
     const failReason = mutations.map((mutation) => mutation['latest_fail_reason']).find(Boolean);
-    if (typeof failReason === 'string')
+    if (typeof failReason === 'string') {
       throw new ClusterError('unavailable', `a mutation of ${table} fails: ${failReason}`);
+    }
     if (mutations.length === 0) await this.#run(`ALTER TABLE \`${table}\` DELETE WHERE ${where}`);
     return remaining;
   }

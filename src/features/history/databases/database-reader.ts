@@ -112,8 +112,9 @@ export class DatabaseReader {
     for (const device of selection.properties?.length === 0 ? [] : this.#withoutRemoved(selection.devices)) {
       for await (const readings of this.#readReadings(device, selection)) {
         const points = new Map<number, [string, HistoryValue][]>();
-        for (const { timeMs, property, value } of readings)
+        for (const { timeMs, property, value } of readings) {
           getOrCreate(points, timeMs, () => []).push([property, value]);
+        }
         yield Array.from(points, ([timeMs, pairs]) => ({
           device,
           timeMs,

@@ -107,8 +107,9 @@ function findAboveDates(rows: Rows): number {
   );
   let block: number[] = [];
   for (const [index, cells] of rows.entries()) {
-    if (dateIndex >= 0 && dateIndexes[index] === dateIndex && block.length > 0)
+    if (dateIndex >= 0 && dateIndexes[index] === dateIndex && block.length > 0) {
       return chooseHeader(rows, block, dateIndex);
+    }
     // pandas leaves the title of its index column empty.
     const titled = countFilled(cells) + Number(cells[0] === '');
     const hasValues = cells.some((cell) => /^-?[\d.,]+$/.test(cell)) && !soundsLikeTime(cells[dateIndex] ?? '');

@@ -99,8 +99,9 @@ export class HistoryIntake {
    * that is wrong.
    */
   #reportIfTooOld(event: RecordedEvent, kind: 'report' | HistoryEntryKind, timeMs: number): void {
-    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true)
+    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) {
       this.#options.onDrop(event.topic, 1, tooOldReason);
+    }
   }
 
   #giveOwnTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {

@@ -98,8 +98,9 @@ export class MeterCounter {
     this.#addReading(firstMs, firstNumber);
     if (!isHigh) this.#addReading(firstMs, max);
     // If neither the first nor the last number is near the minimum, both may be spikes.
-    else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min))))
+    else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) {
       this.#addReading(firstMs, min);
+    }
     this.#addReading(lastMs, lastNumber);
   }
 

@@ -44,8 +44,9 @@ export async function removeRange(given: unknown, context: QueryContext, nowMs: 
   const device = toName(request.device);
   // Both ends must be explicit, so that the default range of a query never decides what is deleted.
   const ends = [request.from, request.to].filter((end) => end !== undefined).length;
-  if (ends !== (request.time === undefined ? 2 : 0))
+  if (ends !== (request.time === undefined ? 2 : 0)) {
     throw invalidOptions('give both from and to, or the time of one reading');
+  }
   const times = request.time === undefined ? readRange(request, nowMs) : toMoment(request.time, request.zone, nowMs);
   const range = { device, ...times, properties: request.properties };
   const store = await chooseStore(context, request, [device]);

@@ -116,11 +116,13 @@ async function fetchConditions(
 ): Promise<Conditions | ClusterError> {
   const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
-    if (status === 'gone')
+    if (status === 'gone') {
       return missingNodeError(node, 'it has left the cluster or failed; the next backup leaves it out');
+    }
     if (status !== 'alive') return missingNodeError(node, `it is ${status}; see scalebus members`);
-    if (!able.has(node))
+    if (!able.has(node)) {
       return missingNodeError(node, 'it is still starting, has no link, or its release has no backup');
+    }
   }
   const conditions = new Map<string, NodeCondition>();
   for (const node of statuses.keys()) {

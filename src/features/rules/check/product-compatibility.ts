@@ -133,8 +133,9 @@ class ProductCompatibility {
       finishWithPauses(findModelMismatch(source, findModel), createYield(clock)),
     );
     const mismatch = why && `it does not fit its product: ${why}`;
-    if (mismatch !== undefined && mismatch !== this.mismatch)
+    if (mismatch !== undefined && mismatch !== this.mismatch) {
       logger.warn('a rule does not fit its product', { rule, why });
+    }
     [this.#models, this.mismatch] = [models, mismatch];
   }
 }

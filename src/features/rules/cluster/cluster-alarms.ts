@@ -113,8 +113,9 @@ async function queryOwners(
       { ...query, mayCut: true },
       { timeoutMs: responseTimeoutMs },
     );
-    for (const response of responses)
+    for (const response of responses) {
       if (response.kind === 'value') for (const part of response.value) parts.push(part);
+    }
     const counts = countBySlot(parts);
     const isComplete = parts.every(({ rule, slots }) => counts.get(rule)?.size === slots);
     const pauseMs = retryDelayMs(movingBackoff, round);

@@ -32,8 +32,9 @@ export function readWindow(field: FileField, zone: FileField | undefined): Windo
   fields.refuse(['every', 'timeZone'], windowExpected, 'without size');
   const [count = Infinity, maxMs = Infinity, idle] = [fields.get('count'), fields.get('max'), fields.get('idle')];
   const idleMs = idle ?? (maxMs < Infinity ? maxMs : countIdleMs);
-  if (idle === undefined && Math.min(count, maxMs) === Infinity)
+  if (idle === undefined && Math.min(count, maxMs) === Infinity) {
     field.refuse(windowExpected, 'a window that never ends');
+  }
   return { calendar: undefined, count, idleMs, maxMs, meaning: [count, idleMs, maxMs] };
 }
 

@@ -75,8 +75,9 @@ export function addInputs(
     if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
     else if (kind === 'min' || kind === 'max') {
       numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));
-    } else if (kind !== 'count')
+    } else if (kind !== 'count') {
       fits = addValue(window, index, isOutOfOrder ? toOutOfOrderKind(kind) : kind, input) && fits;
+    }
   }
   return fits;
 }

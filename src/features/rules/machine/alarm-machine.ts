@@ -255,8 +255,9 @@ export class AlarmMachine {
     if (action === 'clear' ? !alarm.active : alarm.seen) return undefined;
     const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
     const message = this.#causeOf(state);
-    if (action === 'acknowledge')
+    if (action === 'acknowledge') {
       return changeBypassingMute(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
+    }
     // Stop the silence timer: a device that was taken out of service is not monitored until it sends again.
     state.heardMs = undefined;
     return this.#clear(state, signed, message, nowMs);
@@ -273,8 +274,9 @@ export class AlarmMachine {
     const outputs = ended.map((one) =>
       toOutput(bypassMute({ ...one, change: 'cleared', active: false, atMs: nowMs }), message),
     );
-    if (alarm?.active === true)
+    if (alarm?.active === true) {
       outputs.push(changeBypassingMute(state, { ...alarm, change: 'repeated' }, message, nowMs));
+    }
     return outputs;
   }
 

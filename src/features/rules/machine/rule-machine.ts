@@ -281,13 +281,14 @@ export class RuleMachine {
     }
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
     else if (!this.#passes(state, event, timeMs)) return 'filtered';
-    else
+    else {
       hold(
         state,
         timeMs,
         readInputs(plan.aggregates, event),
         this.#mustStoreEvent(event) ? toStoredMessage(event) : undefined,
       );
+    }
     this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
     return 'held';
   }

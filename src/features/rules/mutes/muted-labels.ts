@@ -69,8 +69,9 @@ export class MutedLabels {
 
   /** Reloads the labels if the cache may be stale and no scan is running. */
   repair(): void {
-    if (this.#mayBeStale && this.#labels.length > 0 && this.#updatedDuringScan === undefined)
+    if (this.#mayBeStale && this.#labels.length > 0 && this.#updatedDuringScan === undefined) {
       this.#reading = this.#read();
+    }
   }
 
   async #read(): Promise<void> {

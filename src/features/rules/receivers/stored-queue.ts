@@ -396,8 +396,9 @@ export class StoredQueue {
     if (expired > 0) this.#deps.expired(expired);
     if (outdated > 0) logger.warn(droppedLogLine, { [kind]: name, count: outdated });
     const sendError = this.findSendError();
-    if (!wasFailing && sendError !== undefined)
+    if (!wasFailing && sendError !== undefined) {
       logger.warn('messages do not reach people', { [kind]: name, trouble: sendError });
+    }
     if (wasFailing && sendError === undefined && result.kind === 'sent') {
       logger.info('messages reach people again', { [kind]: name });
     }

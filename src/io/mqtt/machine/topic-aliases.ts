@@ -32,8 +32,9 @@ export class IncomingAliases {
     if (topicAlias === undefined) return topic === '' ? 'unknown' : { topic };
     if (topicAlias === 0 || topicAlias > this.#aliasMax) return 'alias';
     if (topic !== '') {
-      if (!this.#capacity.keep(estimateAliasBytes(topic) - estimateAliasBytes(this.#topics?.get(topicAlias))))
+      if (!this.#capacity.keep(estimateAliasBytes(topic) - estimateAliasBytes(this.#topics?.get(topicAlias)))) {
         return 'full';
+      }
       (this.#topics ??= new Map()).set(topicAlias, topic);
       return { topic };
     }

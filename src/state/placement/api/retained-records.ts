@@ -88,13 +88,15 @@ export class RetainedRecords {
     const heads = headTableOf('');
     for (const table of Array.from(this.#state.tables())) {
       const role = table.startsWith(heads) ? table.slice(heads.length) : undefined;
-      if (role !== undefined)
+      if (role !== undefined) {
         while (this.#isExpired(role) && this.#deleteSome(listRoleTables(this.#state, role))) yield;
+      }
       const [, revision, rest] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
       const archivedRole = tableToRole(rest ?? '');
       const id = archivedRole === undefined ? rest : roleToOwner(archivedRole);
-      if (id !== undefined && !this.#listRetainedRevisions(id).includes(Number(revision)))
+      if (id !== undefined && !this.#listRetainedRevisions(id).includes(Number(revision))) {
         while (this.#deleteSome([table])) yield;
+      }
     }
   }
 

@@ -57,8 +57,9 @@ export class ClusterView {
 
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
-    for (const [node, grantedAt] of this.#grantedToEndedAt)
+    for (const [node, grantedAt] of this.#grantedToEndedAt) {
       if (now - grantedAt > replicaLeaseMs) this.#grantedToEndedAt.delete(node);
+    }
     for (const [node, epoch] of this.#present) {
       const grantedAt = this.#grantedAt.get(node);
       if (grantedAt !== undefined && nodes.get(node) !== epoch) {

@@ -82,8 +82,9 @@ export class ReplicaLeases {
     };
     this.#leases.set(node, lease);
     lease.skipped += skipped;
-    if (lease.isLapsed || requestId - lease.question + lease.skipped <= missedRequestsMax * this.#slowdown)
+    if (lease.isLapsed || requestId - lease.question + lease.skipped <= missedRequestsMax * this.#slowdown) {
       return false;
+    }
     lease.isLapsed = true;
     return true;
   }

@@ -427,8 +427,9 @@ export class RoleMachine {
   /** True for an owned slot that was reconciled until the nodes changed, and has no pending change. */
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
-    if (ownership?.reconciledRevision === undefined || ownership.reconciledRevision === this.context.revision)
+    if (ownership?.reconciledRevision === undefined || ownership.reconciledRevision === this.context.revision) {
       return false;
+    }
     const mustServe = ownership.strict !== undefined && !this.context.isThrottled(slot.index);
     if (mustServe && !this.context.isExclusiveOwner(ownership, this.context.now)) return false;
     return ownership.waiting.length === 0 && this.#isInForce(slot, ownership);

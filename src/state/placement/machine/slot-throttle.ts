@@ -36,8 +36,9 @@ export class SlotThrottle {
     this.#tickedAt = now;
     this.#starts = 0;
     this.#isBehind = false;
-    if (this.#prioritized.size + this.#prioritizedBefore.size > 0)
+    if (this.#prioritized.size + this.#prioritizedBefore.size > 0) {
       [this.#prioritizedBefore, this.#prioritized] = [this.#prioritized, new Set()];
+    }
   }
 
   prioritize(slot: number): void {

@@ -214,8 +214,9 @@ export class RoleStore {
   #hasCapacity(): boolean {
     if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
     let growth = 0;
-    for (const [slot, { contents }] of this.#unstored)
+    for (const [slot, { contents }] of this.#unstored) {
       growth += estimateBytes(contents) - (this.#storedBytes[slot] ?? 0);
+    }
     return growth <= 0;
   }
 

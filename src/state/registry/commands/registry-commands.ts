@@ -191,8 +191,9 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
         const { key } = work;
         const copy = (source: CopySource): Promise<void> =>
           withRegistry(work, { ...toLocation(to), key }, (target) => copyRegistry(source, target.registry, options));
-        if (from !== undefined)
+        if (from !== undefined) {
           return withRegistry(work, { ...toLocation(from), key }, ({ registry }) => copy(registry));
+        }
         return isAtConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
       },
     }),

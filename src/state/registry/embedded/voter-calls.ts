@@ -166,9 +166,9 @@ export class VoterCalls {
     this.#calls.delete(response.id);
     if (response.type === 'result') call.resolve(response);
     // This leader refused the command, but an earlier one may have accepted it.
-    else if (response.code === 'overloaded' && call.sent > 1)
+    else if (response.code === 'overloaded' && call.sent > 1) {
       call.reject(new ClusterError('link-lost', response.message));
-    else call.reject(new ClusterError(response.code, response.message));
+    } else call.reject(new ClusterError(response.code, response.message));
   }
 
   #tickIn(delayMs: number): void {

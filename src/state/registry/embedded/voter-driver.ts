@@ -139,8 +139,9 @@ export class VoterDriver {
     const decoded = decodePeerMessage(bytes);
     if (decoded === undefined) return false;
     const { group, envelope } = decoded;
-    if (this.#isStopped || envelope.to !== this.#own.id || this.#pendingCheckpoints >= pendingCheckpointsMax)
+    if (this.#isStopped || envelope.to !== this.#own.id || this.#pendingCheckpoints >= pendingCheckpointsMax) {
       return true;
+    }
     if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
     if (group !== this.#own.group) return true;
     this.#peers.received(envelope, channel);
@@ -319,8 +320,9 @@ export class VoterDriver {
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#marked;
-    if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markIntervalMs))
+    if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markIntervalMs)) {
       void this.#mark();
+    }
     this.#setTimer();
   }
 

@@ -56,8 +56,9 @@ export class Batches<Item, Result> {
   #take(): QueuedItem<Item, Result>[] {
     const now = this.#context.clock.now();
     const expired = this.#waiting.splice(0, this.#waiting.findLastIndex(({ deadline }) => deadline <= now) + 1);
-    for (const { reject } of expired)
+    for (const { reject } of expired) {
       reject(new ClusterError('unavailable', 'the call waited too long for the registry'));
+    }
     let total = 0;
     const end = this.#waiting.findIndex(({ size }) => (total += size) > this.#sizeMax);
     return this.#waiting.splice(0, end < 0 ? Infinity : Math.max(1, end));

@@ -150,8 +150,9 @@ export class TenantRemover {
     try {
       // Check again after the search, with the registry's current state. The mirror of a node that was offline can
       // predate a new tenant with the same name.
-      if (this.#isActive(removal, (await mirror.current()).log))
+      if (this.#isActive(removal, (await mirror.current()).log)) {
         removal.trouble = await this.#removeAll(removal, things);
+      }
     } finally {
       removal.isRemoving = false;
     }

@@ -407,9 +407,9 @@ export class HeldStream {
           `the replica of stream ${stream} ends at ${this.log.next}, not ${batch.first}`,
         );
       }
-      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released))
+      if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) {
         await this.truncate(batch.next);
-      else {
+      } else {
         this.#writer ??= new StreamLeader(stream, definition, this.log, local.leaderParts);
         this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
       }
@@ -466,8 +466,9 @@ export class HeldStream {
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
     // Followers with full disks confirm nothing until the leader has deleted records, so the leader cannot wait for the
     // next confirmation.
-    if (this.#isShrinking)
+    if (this.#isShrinking) {
       this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
+    }
   }
 
   get #isShrinking(): boolean {

@@ -27,8 +27,9 @@ export function findArrivalViolations(
       continue;
     }
     ids.set(value, id);
-    if (keepsOrder && value < (newest.get(packet.topic) ?? 0))
+    if (keepsOrder && value < (newest.get(packet.topic) ?? 0)) {
       violations.push(`${value} came too late on ${packet.topic}`);
+    }
     newest.set(packet.topic, value);
   }
   if (new Set(ids.values()).size < ids.size) violations.push('two messages have the same id');

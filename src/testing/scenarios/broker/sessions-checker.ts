@@ -37,10 +37,12 @@ export function findDeliveryViolations(
       if (isPromised) violations.push(`${receiver} did not get ${payload}`);
       continue;
     }
-    if (guarantees.isOnce && qos === 2 && got.lastIndexOf(payload) !== at)
+    if (guarantees.isOnce && qos === 2 && got.lastIndexOf(payload) !== at) {
       violations.push(`${receiver} got ${payload} twice`);
-    if (guarantees.isOrdered && at < (lastOfLine.get(line) ?? 0))
+    }
+    if (guarantees.isOrdered && at < (lastOfLine.get(line) ?? 0)) {
       violations.push(`${receiver} got ${payload} too early`);
+    }
     lastOfLine.set(line, at);
   }
   return violations;
@@ -58,8 +60,13 @@ export function findRetainedViolations(
   if (got.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
   // Only QoS 2 is checked, because a redelivery at QoS 1 may restore an older message.
   const retained = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
-  if (!hasFullGuarantees || retained === undefined || sent.findLast(({ line }) => line === retained.line) === retained)
+  if (
+    !hasFullGuarantees ||
+    retained === undefined ||
+    sent.findLast(({ line }) => line === retained.line) === retained
+  ) {
     return [];
+  }
   return [`${retained.payload} is retained, and not the last`];
 }
 

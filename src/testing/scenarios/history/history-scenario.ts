@@ -77,8 +77,9 @@ class HistoryRun {
     await this.#run.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
     await this.#check(true);
     const acknowledged = this.#sent.filter(({ isAcknowledged }) => isAcknowledged).length;
-    if (acknowledged < this.#sent.length / 10)
+    if (acknowledged < this.#sent.length / 10) {
       this.#run.violations.push(`only ${acknowledged} readings were acknowledged`);
+    }
     return this.#run.outcome({ sent: this.#sent.length, acknowledged });
   }
 

@@ -164,8 +164,9 @@ export class MembershipChecker {
     observer.selfIncarnation = self.incarnation;
     if (!isUp) return;
     this.#count('self-liveness');
-    if (self.status !== 'alive')
+    if (self.status !== 'alive') {
       this.reportViolation('self-liveness', `${observer.name} holds itself for ${self.status}`);
+    }
   }
 
   /**

@@ -267,8 +267,9 @@ export class MembershipRun {
       if (!watched.isUp) differences.push(`${name} is not up`);
       const members = watched.members();
       for (const { name: other, epoch, status } of members) {
-        if (!this.#isCorrectEntry(other, epoch, status))
+        if (!this.#isCorrectEntry(other, epoch, status)) {
           differences.push(`${name} holds ${other}@${epoch} for ${status}`);
+        }
       }
       const missing = [...this.#hostOf.keys()].filter((other) => !members.some((member) => member.name === other));
       if (missing.length > 0) differences.push(`${name} does not know ${missing.join()}`);

@@ -46,8 +46,9 @@ class RegistryRun {
     oneWayCuts: (voter) => {
       const isInbound = this.#random.below(2) === 0;
       for (const other of [...this.#machines, ...clients]) {
-        if (this.#random.below(3) > 0)
+        if (this.#random.below(3) > 0) {
           this.#lab.network.faults.cut(isInbound ? other : voter, isInbound ? voter : other);
+        }
       }
     },
     resets: (voter) => this.#lab.channels.reset(pickRandom(this.#random, [voter, ...clients]), false),

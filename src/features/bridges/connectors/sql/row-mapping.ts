@@ -44,8 +44,9 @@ export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping
   const all = forwards.map((forward) => ({ forward, mapping: readRowMapping(forward) }));
   for (const { forward, mapping } of all) {
     const invalidName = [...(mapping.plan?.types.keys() ?? [])].find((name) => !plainName.test(name));
-    if (invalidName !== undefined)
+    if (invalidName !== undefined) {
       throw forward.fault('createTable', `name the column ${invalidName} with letters, digits and _`);
+    }
     const plan = all.find((other) => other.mapping.plan?.table === mapping.table)?.mapping.plan;
     if (plan === undefined) continue;
     // The bridge never alters a table, so a column that the first `createTable` omits would block it forever.

@@ -205,8 +205,9 @@ export class SlotJournal {
 
   /** Forgets the sources that have been silent for `progressRetentionMs`. */
   sweep(): void {
-    for (const [source, { at }] of this.#progress)
+    for (const [source, { at }] of this.#progress) {
       if (this.isOver(at, at + progressRetentionMs)) this.#forgetProgress(source);
+    }
   }
 
   /** Removes and returns the effects since the last call, or `undefined` if there are none. */

@@ -97,8 +97,9 @@ export class HeldValues {
     const dropped = stored.filter((name) => drop(held, name));
     held.updates.setEncoded(updates);
     for (const name of updates.names) held.rounds.set(name, round);
-    if (endsEarlier)
+    if (endsEarlier) {
       for (const [name, updateRound] of held.rounds) if (updateRound < round && drop(held, name)) dropped.push(name);
+    }
     // If the sender is already gone, no later membership change would trigger the adoption of its updates.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;

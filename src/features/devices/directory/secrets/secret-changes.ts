@@ -84,8 +84,9 @@ export class SecretChanges {
     refuse(await this.#change(device, change));
     // Broadcast again if the overlap may have expired before the change, because the old secret may have logged in
     // again.
-    if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs)
+    if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) {
       await holders.broadcastOverlap({ device, ...overlap });
+    }
     held.log(device, 'command', `its ${name} was rotated`);
     return overlap.untilMs;
   }

@@ -192,8 +192,9 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
-    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === brokerQueueMin)
+    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === brokerQueueMin) {
       this.#readRetained();
+    }
     const { hostState } = this.#options;
     // The will of an earlier connection can arrive after this one has published its online state.
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {

@@ -31,8 +31,9 @@ export class GatewayMessages {
   /** `subtopic` is the part of the topic after `v1/gateway/`. */
   decode(client: DeviceClient, via: DeviceRef, subtopic: string, body: unknown): Decoded {
     const [readOne, readEach] = [singleChildReaders.get(subtopic), multiChildReaders.get(subtopic)];
-    if (readOne === undefined && readEach === undefined)
+    if (readOne === undefined && readEach === undefined) {
       return payloadError(`the gateway API has no topic ${subtopic}`);
+    }
     if (!isRecord(body)) return payloadError('a message of a gateway is a JSON object');
     const named = readOne === undefined ? Object.keys(body) : [body['device']];
     if (named.length > childrenMax) return payloadError(namesRule);

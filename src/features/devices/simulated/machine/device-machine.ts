@@ -206,8 +206,9 @@ export class DeviceMachine {
   #onProvision(nowMs: number, body: unknown): void {
     if (this.#state !== 'provisioning') return;
     const password = readField(readField(body, 'output'), 'password');
-    if (typeof password !== 'string')
+    if (typeof password !== 'string') {
       return this.#abortProvisioning(nowMs, `provisioning failed: ${responseToError(body)}`);
+    }
     this.#password = password;
     this.#usesSecret = false;
     this.#failures = 0;

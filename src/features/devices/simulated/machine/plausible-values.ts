@@ -153,8 +153,9 @@ function chooseBand(name: string, { unit, min = -Infinity, max = Infinity }: Val
   const isClosed = Number.isFinite(min) && Number.isFinite(max);
   if (low >= min && high <= max && (typical !== undefined || !isClosed)) return { low, high, grows };
   const [lowerBound, upperBound] = [Math.max(min, -numberMax), Math.min(max, numberMax)];
-  if (isClosed)
+  if (isClosed) {
     return { low: lowerBound + (upperBound - lowerBound) / 4, high: upperBound - (upperBound - lowerBound) / 4, grows };
+  }
   return Number.isFinite(min)
     ? { low: lowerBound, high: lowerBound + 100, grows }
     : { low: upperBound - 100, high: upperBound, grows };

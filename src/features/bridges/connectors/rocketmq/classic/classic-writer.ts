@@ -109,8 +109,9 @@ export class ClassicWriter {
     const { clock } = this.#parts.context;
     let checkedMs = clock.now();
     while (!(await waitFor(clock, checkAfterErrorMs, (end) => this.#closed.listen(end)))) {
-      if (clock.now() - checkedMs < checkIntervalMs && this.#topics.every(({ errors }) => errors.length === 0))
+      if (clock.now() - checkedMs < checkIntervalMs && this.#topics.every(({ errors }) => errors.length === 0)) {
         continue;
+      }
       await this.#check();
       checkedMs = clock.now();
     }

@@ -143,8 +143,9 @@ export class QueueReader {
     const { inbox, settings, context } = this.#parts;
     if (!pullResponseCodes.has(response.code)) throw responseToError(response);
     const next = readOffset(response, 'nextBeginOffset');
-    if (response.code === responseCodes.ok)
+    if (response.code === responseCodes.ok) {
       await inbox.add(toReceived(settings, this.queue, readStored(response.body)));
+    }
     if (response.code === responseCodes.offsetMoved && next !== offset && !this.#isNew) {
       context.logger.warn(
         'a bridge continues at another offset, because RocketMQ has deleted messages or the group was reset',
