@@ -110,7 +110,7 @@ export type {
 export type { NodeBusOptions } from './cluster/bus/options.js';
 export type { ClusterNode } from './node/cluster-node.js';
 export type { CoreNode } from './node/core-node.js';
-export type { CoreNodeOptions } from './node/options/core-options.js';
+export type { CoreNodeOptions, TlsOptions } from './node/options/core-options.js';
 export type { NodeState } from './host/host-node.js';
 export { connectGuest, type GuestOptions } from './node/guests/connect-guest.js';
 export { connectRsocket, type RsocketServer, type RsocketServerOptions } from './node/connect-rsocket.js';
@@ -199,7 +199,7 @@ export { type NodeRules, type RuleOptions, startRules } from './features/rules/n
 export type { StaticNode } from './cluster/membership/static-membership.js';
 export type { Account, Accounts, PasswordAccount, Role, Roles } from './cluster/access/options.js';
 export type { EdgeOptions } from './features/edge/options.js';
-export type { EngineName, NodeOptions, TlsOptions } from './node/options/node-options.js';
+export type { EngineName, NodeOptions } from './node/options/node-options.js';
 export { defaultPort, lan, local, type Profile, wan } from './cluster/membership/node-profiles.js';
 export type {
   BusApi,

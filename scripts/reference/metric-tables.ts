@@ -29,7 +29,7 @@ const tables: Readonly<Record<string, readonly string[]>> = {
   broker: ['features/broker'],
   registry: ['state/registry'],
   console: ['console'],
-  resources: ['state/resources', 'state/secrets'],
+  resources: ['state/resources', 'host/secrets'],
   devices: ['features/devices'],
   rules: ['features/rules'],
   files: ['features/files'],
@@ -50,9 +50,20 @@ export function readMetricDeclarations(folder: string): readonly MetricDeclarati
     .flatMap((path) => findDeclarations(path, parseSourceFile(path)));
 }
 
+/** The metrics below a folder, except those of a subfolder that `tables` lists separately. */
+function readOwnDeclarations(folder: string): readonly MetricDeclaration[] {
+  const listedSeparately = Object.values(tables)
+    .flat()
+    .filter((other) => other.startsWith(`${folder}/`))
+    .flatMap((other) => readMetricDeclarations(`src/${other}`));
+  return readMetricDeclarations(`src/${folder}`).filter(({ name }) =>
+    listedSeparately.every((one) => one.name !== name),
+  );
+}
+
 function createMetricTable(folders: readonly string[]): string {
   const rows = folders
-    .flatMap((folder) => readMetricDeclarations(`src/${folder}`))
+    .flatMap((folder) => readOwnDeclarations(folder))
     .map(({ name, kind, labels, meaning }) => {
       const labelled = labels.length === 0 ? '' : ` **Labels:** ${labels.map(toCode).join(', ')}.`;
       return [toCode(name), `*${kind}*. ${meaning}${labelled}`];

@@ -47,7 +47,7 @@ const featuresWithNode = [
   /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
   /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|dry-run\/dry-run-clock)\.ts$/,
   /^features\/bridges\/(connectors\/|file-tools\.ts$)/,
-  /^features\/operations\/(backup-directory|machine-checks|mqtt-load)\.ts$/,
+  /^features\/operations\/(backup-directory|mqtt-load)\.ts$/,
 ];
 
 /** What the source may use from outside. */
@@ -58,7 +58,7 @@ export const permits: readonly Permit[] = [
   // NestJS has loaded all of RxJS already, and only the tests of users load the conformance suites.
   { name: /^rxjs$/, files: /^(clients\/nestjs|testing\/conformance)\// },
   { name: /^node:/, files: /^(io|node|console|cli|testing)\// },
-  { name: /^node:/, files: /^host\/run-in-one-process\.ts$|\/commands\// },
+  { name: /^node:/, files: /^host\/(run-in-one-process|operations-service\/machine-checks)\.ts$|\/commands\// },
   { name: /^node:(async_hooks|module|crypto|util)$/, files: /^(cluster\/rpc|clients\/nestjs)\// },
   ...featuresWithNode.map((files) => ({ name: /^node:/, files })),
   { name: /^msgpackr$/, files: /^io\/codec\// },
@@ -110,7 +110,8 @@ export const loadsModules: RegExp =
 export const realTime: readonly RegExp[] = [
   /^src\/(io\/nodejs|clients\/browser)\//,
   /^src\/(base\/date-text|io\/metrics\/process-usage|cluster\/rpc\/interceptors\/(cache|limit)-calls)\.ts$/,
-  /^src\/features\/(devices\/products\/load-protocol|rules\/dry-run\/dry-run-clock|operations\/machine-checks)\.ts$/,
+  /^src\/features\/(devices\/products\/load-protocol|rules\/dry-run\/dry-run-clock)\.ts$/,
+  /^src\/host\/operations-service\/machine-checks\.ts$/,
   /^src\/testing\/(sim-cli|real-[\w-]+)\.ts$/,
 ];
 

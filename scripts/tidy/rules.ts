@@ -77,6 +77,24 @@ export function cycleRule(sources: readonly Source[]): readonly string[] {
   return wrong;
 }
 
+/** No file that `scalebus/core` reaches imports from `state/` or `features/`. Types and `import()` count too. */
+export function coreRule(sources: readonly Source[]): readonly string[] {
+  const entry = 'src/node/core.ts';
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  if (!byPath.has(entry)) return [`there is no ${entry}`];
+  // Maps each file to the chain of imports that reaches it. The loop also visits the entries that it adds.
+  const chains = new Map([[entry, entry]]);
+  const wrong: string[] = [];
+  for (const [path, chain] of chains) {
+    const source = byPath.get(path);
+    for (const next of source === undefined ? [] : importedPaths(source)) {
+      if (/^src\/(state|features)\//.test(next)) wrong.push(`${chain} -> ${next}`);
+      else if (!chains.has(next)) chains.set(next, `${chain} -> ${next}`);
+    }
+  }
+  return wrong;
+}
+
 // The patterns use character classes, so that they do not match these lines.
 const bannedWords: ReadonlyArray<readonly [RegExp, string]> = [
   [/\bFIXM[E]\b/, 'a leftover'],

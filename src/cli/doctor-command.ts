@@ -5,8 +5,8 @@ import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { connectGuest } from '../node/guests/connect-guest.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../node/node-environment.js';
-import { failure, type Finding } from '../features/operations/finding.js';
-import { checkDataDirectory, judgeMachine, readMachineInfo } from '../features/operations/machine-checks.js';
+import { failure, type Finding } from '../host/operations-service/finding.js';
+import { checkDataDirectory, judgeMachine, readMachineInfo } from '../host/operations-service/machine-checks.js';
 import {
   checkAdvertised,
   checkPort,
@@ -14,7 +14,7 @@ import {
   findRunningNode,
   type NetworkDeps,
 } from '../features/operations/network-checks.js';
-import { compareVersions, describeVersion, versionsCheck } from '../features/operations/version-checks.js';
+import { compareVersions, describeVersion, versionsCheck } from '../host/operations-service/version-checks.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { nodeServiceName } from '../host/node-version.js';
 import { resolveNodeOptions } from '../node/options/node-options.js';

@@ -10,7 +10,7 @@ import { createMqttBroker } from '../features/broker/mqtt-broker.js';
 import { checkRules, startRules } from '../features/rules/node-rules.js';
 import { loadProducts } from '../features/devices/products/load-products.js';
 import { loadProtocols } from '../features/devices/commands/load-protocols.js';
-import { wasDrained } from '../features/operations/drain.js';
+import { wasDrained } from '../host/operations-service/drain.js';
 import type { NodeProgress } from '../node/processes/supervised-process.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { formatTags } from '../node/commands/members-table.js';

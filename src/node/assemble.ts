@@ -26,7 +26,7 @@ import {
   partitionsCapability,
 } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
-import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
+import { nodeRow, nodeRowValue, placementCapability } from '../host/placement-node-row.js';
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
 import { idempotencyCapability } from '../cluster/rpc/idempotency-key.js';
 import { NodeRpc } from '../cluster/rpc/node-rpc.js';

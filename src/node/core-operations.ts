@@ -1,13 +1,13 @@
 import type { ServiceHandlers } from '../cluster/rpc/service-types.js';
 import { ClusterError } from '../base/errors.js';
 import { readMachineMs } from '../base/time/cautious-time.js';
-import { createCommonHandlers, findStarting } from '../features/operations/common-handlers.js';
-import { isNextToStop } from '../features/operations/drain.js';
+import { createCommonHandlers, findStarting } from '../host/operations-service/common-handlers.js';
+import { isNextToStop } from '../host/operations-service/drain.js';
 import {
   type NodeCondition,
   operationsContract,
   type OperationsMethods,
-} from '../features/operations/operations-contract.js';
+} from '../host/operations-service/operations-contract.js';
 import { defineFeature, type FeatureHost } from '../host/feature.js';
 
 /**

@@ -1,12 +1,11 @@
 /**
  * The entry point `scalebus/core`: membership, the bus and calls. Every export except `createNode` is the same as in
- * the main entry point. No file reachable from here may import a feature, not even with `import()`, because a bundler
- * would include all of it.
+ * the main entry point. No file reachable from here imports from `state/` or `features/`, not even a type or with
+ * `import()`, so a bundler includes none of their code. `test/tidy.test.ts` checks that.
  */
 export { createCoreNode as createNode } from './create-core-node.js';
 export type { CoreNode } from './core-node.js';
-export type { CoreNodeOptions } from './options/core-options.js';
-export type { TlsOptions } from './options/node-options.js';
+export type { CoreNodeOptions, TlsOptions } from './options/core-options.js';
 
 export type { BusLinkInfo } from '../cluster/bus/link-info.js';
 export type { BusObservable } from '../cluster/bus/observe.js';

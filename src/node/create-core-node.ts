@@ -2,7 +2,7 @@ import { isRecord } from '../config/field-errors.js';
 import { read } from '../config/read.js';
 import { ClusterError } from '../base/errors.js';
 import { coreTag } from '../host/node-version.js';
-import { secrets } from '../state/secrets/feature.js';
+import { secrets } from '../host/secrets/feature.js';
 import { AssembledCore } from './assembled-core.js';
 import { createCoreEnvironment, createOptionSources } from './core-environment.js';
 import type { CoreNode } from './core-node.js';
@@ -10,10 +10,12 @@ import { coreOperations } from './core-operations.js';
 import { NodeHost } from './node-host.js';
 import { coreFields } from './options/core-fields.js';
 import { type CoreNodeOptions, resolveCoreOptions } from './options/core-options.js';
-import type { FeatureOption } from './options/node-options.js';
 
-/** The names of the feature options. Importing their field definitions would pull in the code of their features. */
-const featureOptions: Readonly<Record<FeatureOption, true>> = {
+/**
+ * The names of the feature options. Importing their field definitions would pull in the code of their features, so
+ * `test/node/create-core-node.test.ts` checks that none is missing.
+ */
+const featureOptions = {
   data: true,
   storage: true,
   copies: true,

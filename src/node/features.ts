@@ -16,7 +16,7 @@ import type { Feature, RunningFeature } from '../host/feature.js';
 import { placement } from '../state/placement/feature.js';
 import { registry } from '../state/registry/feature.js';
 import { resources } from '../state/resources/feature.js';
-import { secrets } from '../state/secrets/feature.js';
+import { secrets } from '../host/secrets/feature.js';
 import { streams } from '../state/streams/feature.js';
 import { sinks } from '../state/sinks/feature.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';

@@ -5,7 +5,7 @@ import { Listeners, type Unlisten } from '../base/listeners.js';
 import type { Logger } from '../base/logger.js';
 import { every } from '../base/time/every.js';
 import { endsInTime, waitUntil } from '../base/time/waiting.js';
-import { consumersOf, type RunningConsumers } from '../state/streams/consumers/running-consumers.js';
+import { consumersOf, type RunningConsumers } from '../host/running-consumers.js';
 import { type RunningParts, withdrawMsMax } from './assemble.js';
 import { findWaiters } from './find-waiters.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';

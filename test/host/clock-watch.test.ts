@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cautiousMs } from '../../src/base/time/cautious-time.js';
 import { probationMs } from '../../src/base/time/clock-check.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { operationsContract } from '../../src/features/operations/operations-contract.js';
+import { operationsContract } from '../../src/host/operations-service/operations-contract.js';
 import { healthOf } from '../../src/host/node-health.js';
 import { createNode } from '../../src/index.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { bytesToText } from '../../src/base/text.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
-import { invokeOnNode } from '../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../src/host/operations-service/operations-contract.js';
 import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.js';
 import { GrowingBacklogs } from '../../src/host/growing-backlogs.js';
 import { hostOf } from '../../src/host/host-of.js';

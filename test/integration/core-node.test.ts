@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { operationsContract } from '../../src/features/operations/operations-contract.js';
+import { operationsContract } from '../../src/host/operations-service/operations-contract.js';
 import { healthOf } from '../../src/host/node-health.js';
 import { createNode } from '../../src/index.js';
 import { createNode as createCoreNode } from '../../src/node/core.js';

@@ -3,7 +3,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkInteger } from '../../base/option-checks.js';
 import type { DirectoryPause } from '../../io/storage/snapshot-files.js';
-import type { BackupFile, BackupRead } from './operations-contract.js';
+import type { BackupFile, BackupRead } from '../../host/operations-service/operations-contract.js';
 
 /** Maximum pause of the writes. They then resume whatever has happened to the command, and the backup fails. */
 const pauseMaxMs = 3000;

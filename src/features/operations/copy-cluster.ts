@@ -1,5 +1,9 @@
 import { ClusterError } from '../../base/errors.js';
-import { type BackupFile, invokeOnNode, type OperationsCaller } from './operations-contract.js';
+import {
+  type BackupFile,
+  invokeOnNode,
+  type OperationsCaller,
+} from '../../host/operations-service/operations-contract.js';
 
 /** The nodes to copy, and where to write their files. */
 export interface ClusterCopy {

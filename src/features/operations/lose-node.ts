@@ -9,7 +9,11 @@ import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registr
 import { registry } from '../../state/registry/feature.js';
 import { findStrictStreams } from '../../state/streams/api/strict-replicas.js';
 import { streams } from '../../state/streams/feature.js';
-import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
+import {
+  type LossReport,
+  type LossRequest,
+  operationsContract,
+} from '../../host/operations-service/operations-contract.js';
 import { describeRole } from './weak-points.js';
 import { findLostSlots } from '../../state/placement/api/lost-slots.js';
 import { perNode } from '../../host/host-of.js';

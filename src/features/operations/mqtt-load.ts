@@ -12,8 +12,8 @@ import type { ClientLogin } from '../../io/mqtt/machine/client/client-packets.js
 import type { Connection } from '../../io/transport/connections.js';
 import { TcpConnections } from '../../io/transport/tcp-connections.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { measureLoad } from './measure-load.js';
-import type { LoadRequest, LoadResult } from './operations-contract.js';
+import { measureLoad } from '../../host/operations-service/measure-load.js';
+import type { LoadRequest, LoadResult } from '../../host/operations-service/operations-contract.js';
 
 /** A benchmark that sends messages at QoS 1 from a client at one address to a client at another. */
 export interface MqttLoad extends Omit<LoadRequest, 'kind'> {

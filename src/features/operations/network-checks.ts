@@ -5,22 +5,20 @@
  */
 import { SeedFinder } from '../../cluster/membership/seeds.js';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';
-import { type Clock } from '../../base/clock.js';
 import { readField } from '../../base/errors.js';
 import { findIp } from '../../base/ip-range.js';
-import { readMachineMs } from '../../base/time/cautious-time.js';
 import { waitFor } from '../../base/time/waiting.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { nodeServiceName } from '../../host/node-version.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
-import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
+import { checkClock } from '../../host/operations-service/check-clock.js';
+import { failure, type Finding, warnUnless, weakPointToFinding } from '../../host/operations-service/finding.js';
 import {
   invokeOnNode,
   type OperationsCaller,
   operationsContract,
-  type OperationsTarget,
-} from './operations-contract.js';
-import { compareVersions } from './version-checks.js';
+} from '../../host/operations-service/operations-contract.js';
+import { compareVersions } from '../../host/operations-service/version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { byMethod, findCapable } from '../../host/capabilities.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
@@ -220,22 +218,6 @@ async function checkWeakPoints(guest: CheckingGuest): Promise<readonly Finding[]
     ),
   );
   return [...mergeWeakPoints(lists).map(weakPointToFinding), ...silent];
-}
-
-/** Compares the clock of a node with this one. */
-export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
-  const { node } = target;
-  const before = readMachineMs(clock);
-  const { wallMs } = await invokeOnNode(caller, target, 'condition', undefined);
-  // The remote clock was read at some moment during the call, so this is a lower bound.
-  const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - readMachineMs(clock)));
-  const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;
-  return warnUnless(
-    apartMs < 500,
-    `clock of ${node}`,
-    text,
-    'run NTP on both machines: after a partition, the later change wins',
-  );
 }
 
 /**

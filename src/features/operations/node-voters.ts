@@ -1,12 +1,7 @@
 import { ClusterError, withoutCode } from '../../base/errors.js';
 import type { HostNode } from '../../host/host-node.js';
-import type { NodeRegistry, Voters, VoterStatus } from '../../state/registry/api/voters.js';
-
-/** A voter, as `scalebus registry voters status` shows it. */
-export type VoterRow = { readonly address: string } & (
-  | Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'>
-  | { readonly role: 'down'; readonly error: string }
-);
+import type { VoterRow } from '../../host/operations-service/operations-contract.js';
+import type { NodeRegistry, Voters } from '../../state/registry/api/voters.js';
 
 /**
  * Lists and changes the voters for the console. It connects only to members and voters, never to an arbitrary address.

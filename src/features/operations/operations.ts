@@ -17,8 +17,12 @@ import {
 } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { wiresOf } from '../../host/operations/wire.js';
-import { type LoadRequest, type LossReport, operationsContract } from './operations-contract.js';
-import type { VoterRow } from './node-voters.js';
+import {
+  type LoadRequest,
+  type LossReport,
+  operationsContract,
+  type VoterRow,
+} from '../../host/operations-service/operations-contract.js';
 
 const wires = wiresOf(operationsContract);
 const manage = { right: ['manage', 'cluster'] } as const;

@@ -2,9 +2,13 @@ import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { readMachineMs } from '../../base/time/cautious-time.js';
 import { BackupSource } from './backup-source.js';
-import { createCommonHandlers, findStarting } from './common-handlers.js';
-import { isNextToStop } from './drain.js';
-import { type NodeCondition, operationsContract, type OperationsMethods } from './operations-contract.js';
+import { createCommonHandlers, findStarting } from '../../host/operations-service/common-handlers.js';
+import { isNextToStop } from '../../host/operations-service/drain.js';
+import {
+  type NodeCondition,
+  operationsContract,
+  type OperationsMethods,
+} from '../../host/operations-service/operations-contract.js';
 import { NodeVoters } from './node-voters.js';
 import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -14,7 +18,8 @@ import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { findOpening } from '../../host/readiness.js';
 import { findUnserved, findWaiting, loseNode } from './lose-node.js';
 import { watchStorageLayout } from './read-storage-layout.js';
-import { findNeededReplicas, findUnreplicated } from './unreplicated-streams.js';
+import { findNeededReplicas } from './needed-replicas.js';
+import { findUnreplicated } from '../../host/operations-service/unreplicated-streams.js';
 import { degradedNodesOf } from '../../state/placement/api/degraded-nodes.js';
 import { replicationOptionOf } from '../../host/replication-factor.js';
 

@@ -8,11 +8,14 @@ import type { Given, Resolved } from '../../config/field.js';
 import { isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { type DataKeySources, resolveDataKeys } from './data-key-options.js';
-import { type coreFields, toMicroseconds } from './core-fields.js';
+import { type coreFields, type linkTlsFields, toMicroseconds } from './core-fields.js';
 import type { LinkOptions } from '../../cluster/link/link-options.js';
 
 /** Options of `createNode` of `scalebus/core`: those of a node without its features. All are optional. */
 export interface CoreNodeOptions extends Given<typeof coreFields> {}
+
+/** Certificates of a node, as PEM strings or as paths of files that are read again when they change. */
+export interface TlsOptions extends Given<typeof linkTlsFields> {}
 
 /** The feature options that other nodes learn about in the handshake. */
 interface AnnouncedOptions {

@@ -6,15 +6,12 @@ import { read } from '../../config/read.js';
 import { ClusterError } from '../../base/errors.js';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.js';
 import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
-import type { coreFields, linkTlsFields } from './core-fields.js';
+import type { coreFields } from './core-fields.js';
 import { type OptionSources, resolveCoreOptions, type ResolvedCoreOptions } from './core-options.js';
 import { nodeFields } from './node-fields.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
 export interface NodeOptions extends Given<typeof nodeFields> {}
-
-/** Certificates of a node, as PEM strings or as paths of files that are read again when they change. */
-export interface TlsOptions extends Given<typeof linkTlsFields> {}
 
 type ReadOptions = Resolved<typeof nodeFields>;
 
@@ -22,7 +19,7 @@ type ReadOptions = Resolved<typeof nodeFields>;
 export type EngineName = ReadOptions['engine'];
 
 /** The name of an option that only a node with features has. */
-export type FeatureOption = Exclude<keyof ReadOptions, keyof Resolved<typeof coreFields>>;
+type FeatureOption = Exclude<keyof ReadOptions, keyof Resolved<typeof coreFields>>;
 
 /** The options after all checks, with all defaults. */
 export interface ResolvedNodeOptions

@@ -1,6 +1,6 @@
 import type { ClusterNode } from '../cluster-node.js';
 import { mergeMetricLines, readMetricLines } from '../../io/metrics/metrics-page.js';
-import { invokeOnNode, operationsContract } from '../../features/operations/operations-contract.js';
+import { invokeOnNode, operationsContract } from '../../host/operations-service/operations-contract.js';
 import { textToBytes } from '../../base/text.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 

@@ -2,7 +2,7 @@ import { ClusterError } from '../../base/errors.js';
 import { checkFunction, checkObject } from '../../base/option-checks.js';
 import { isSupervised } from '../../io/transport/socket-listening.js';
 import type { ClusterNode } from '../cluster-node.js';
-import { wasDrained } from '../../features/operations/drain.js';
+import { wasDrained } from '../../host/operations-service/drain.js';
 import type { NodeOptions } from '../options/node-options.js';
 
 /** The options of `createNode`, for all processes together. */

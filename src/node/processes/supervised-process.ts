@@ -3,7 +3,7 @@ import { ClusterError, type ErrorCode, readField, withoutCode } from '../../base
 import type { ClusterNode } from '../cluster-node.js';
 import { createNodeIn } from '../create-node.js';
 import { createNodeEnvironment, createOptionSources } from '../node-environment.js';
-import { drain, wasDrained } from '../../features/operations/drain.js';
+import { drain, wasDrained } from '../../host/operations-service/drain.js';
 import { type NodeOptions, resolveNodeOptions } from '../options/node-options.js';
 import { LocalConnections } from './local-connections.js';
 import { toProcessOptions } from './process-options.js';

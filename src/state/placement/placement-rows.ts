@@ -1,7 +1,7 @@
 /**
  * Rows of the table `placement`, which each node writes about itself.
  *
- *     node              u8 version, u8 1 if it takes part in placement
+ *     node              whether it takes part in placement; see `host/placement-node-row.ts`
  *     degraded          empty; present while the node is degraded
  *     sync              varint milliseconds that its fsyncs take; present if that is long
  *     role NAME         u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict,
@@ -17,11 +17,6 @@ import { ByteReader, ByteWriter, emptyBytes } from '../../base/bytes.js';
 import { hashText } from '../../base/hash.js';
 import { type Standing, standings } from './machine/record-union.js';
 
-/** The capability with which a node announces in its hello that it can take part in placement. */
-export const placementCapability = 'placement';
-
-/** The row that says whether a node takes part. Every node of this release has it. */
-export const nodeRow = 'node';
 /** The row that is present while a node is degraded, see `DegradedNodes`. */
 export const degradedRow = 'degraded';
 /** The row with the duration of a node's slow fsyncs, see `DegradedNodes`. */
@@ -72,16 +67,6 @@ export interface RoleStance {
 export interface RoleKey {
   readonly role: string;
   readonly part: number | undefined;
-}
-
-/** The value of the row `node`. */
-export function nodeRowValue(isParticipating: boolean): Uint8Array {
-  return Uint8Array.of(rowVersion, isParticipating ? 1 : 0);
-}
-
-/** Reads the value of the row `node`. */
-export function takesPart(value: Uint8Array | undefined): boolean {
-  return value?.[1] === 1;
 }
 
 /** The key of a `RoleRow`. */

@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.js';
 import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
-import { nodeRow, placementCapability, takesPart } from './placement-rows.js';
+import { nodeRow, placementCapability, takesPart } from '../../host/placement-node-row.js';
 
 export interface PresentNodesDeps {
   readonly membership: Membership;

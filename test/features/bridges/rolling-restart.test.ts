@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
-import { drain } from '../../../src/features/operations/drain.js';
+import { drain } from '../../../src/host/operations-service/drain.js';
 import { BridgeLab } from './bridge-lab.js';
 
 const names = ['a', 'b', 'c'];

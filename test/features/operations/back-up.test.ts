@@ -4,7 +4,7 @@ import { createWork } from '../../../src/cli/command-work.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { backUp } from '../../../src/features/operations/commands/back-up.js';
-import { type NodeCondition, operationsContract } from '../../../src/features/operations/operations-contract.js';
+import { type NodeCondition, operationsContract } from '../../../src/host/operations-service/operations-contract.js';
 import type { GuestNode, MemberView } from '../../../src/host/commands/guest-node.js';
 import { FakeGuest, KeptTerminal } from '../../cli/cli-fixture.js';
 import { makeFolder } from '../../io/storage/real-folder.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { type ClusterCopy, copyCluster } from '../../../src/features/operations/copy-cluster.js';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 import { SimFiles } from '../../../src/testing/sim-files.js';
 import { BusyCluster, nodes } from './busy-cluster.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LossReport, invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { type LossReport, invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { defineObject } from '../../../src/index.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 

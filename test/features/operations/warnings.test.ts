@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { type Concern, healthOf } from '../../../src/host/node-health.js';
 import { reportToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { healthOf, mergeWeakPoints } from '../../../src/host/node-health.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
 import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';

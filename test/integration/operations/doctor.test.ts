@@ -4,7 +4,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { connectGuest, createNode } from '../../../src/index.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';
-import { judgeMachine } from '../../../src/features/operations/machine-checks.js';
+import { judgeMachine } from '../../../src/host/operations-service/machine-checks.js';
 import { checkAdvertised, checkSeeds } from '../../../src/features/operations/network-checks.js';
 import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import type { Datagrams } from '../../../src/io/transport/datagrams.js';

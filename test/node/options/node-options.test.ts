@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { memberMetadataBytesMax } from '../../../src/base/limits.js';
 import { createNodeEnvironment } from '../../../src/node/node-environment.js';
-import { type NodeOptions, resolveNodeOptions, type TlsOptions } from '../../../src/node/options/node-options.js';
+import type { TlsOptions } from '../../../src/node/options/core-options.js';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import { nodeFields } from '../../../src/node/options/node-fields.js';
 import { lan, local, localPortsMax, wan } from '../../../src/cluster/membership/node-profiles.js';
 

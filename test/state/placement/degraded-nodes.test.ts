@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { healthOf } from '../../../src/host/node-health.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { checkMayAcknowledge } from '../../../src/state/sinks/api/missing-replication.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';

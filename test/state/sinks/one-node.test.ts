@@ -3,7 +3,7 @@ import { type Arrival, SimTarget } from '../../../src/testing/scenarios/bridges/
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { type SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';

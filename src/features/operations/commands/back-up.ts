@@ -2,7 +2,11 @@ import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { writeBackup } from '../backup-directory.js';
-import { type NodeCondition, invokeOnNode, operationsContract } from '../operations-contract.js';
+import {
+  type NodeCondition,
+  invokeOnNode,
+  operationsContract,
+} from '../../../host/operations-service/operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { listNames } from '../../../host/node-health.js';
 

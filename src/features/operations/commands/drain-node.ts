@@ -2,9 +2,9 @@ import { ClusterError, errorText, readField } from '../../../base/errors.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
-import { fetchCondition } from '../legacy-condition.js';
-import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
-import { invokeOnNode, operationsContract } from '../operations-contract.js';
+import { fetchCondition } from '../../../host/operations-service/legacy-condition.js';
+import { findDrainObstacles, obstaclesToText } from '../../../host/operations-service/drain-obstacles.js';
+import { invokeOnNode, operationsContract } from '../../../host/operations-service/operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { awaitSafeStop, misjudgesPartitions } from './legacy-drain.js';
 

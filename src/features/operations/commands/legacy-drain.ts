@@ -1,7 +1,7 @@
 /** Drains nodes of release 0.2.0, whose own checks never pass in a cluster with partitioned streams. */
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, readField } from '../../../base/errors.js';
-import { fetchCondition } from '../legacy-condition.js';
+import { fetchCondition } from '../../../host/operations-service/legacy-condition.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 
 const checkEveryMs = 500;

@@ -1,7 +1,12 @@
 import { ClusterError } from '../../../base/errors.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import { sendMqttLoad } from '../mqtt-load.js';
-import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from '../operations-contract.js';
+import {
+  type LoadRequest,
+  type LoadResult,
+  invokeOnNode,
+  operationsContract,
+} from '../../../host/operations-service/operations-contract.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 

@@ -11,7 +11,7 @@ import { runOutside } from '../../../io/nodejs/async-context.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { consumerMetrics } from './consumer-metrics.js';
 import { MemberSession, type SessionUser } from './member-session.js';
-import { consumersOf, type RunningConsumer, type RunningConsumers } from './running-consumers.js';
+import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Settlement } from '../stream-host.js';
 

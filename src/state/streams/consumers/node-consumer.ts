@@ -10,7 +10,7 @@ import { ConsumedEvent } from './consumed-event.js';
 import { ConsumerHandler } from './consumer-handler.js';
 import { toRules } from './consumer-options.js';
 import { MemberSession } from './member-session.js';
-import { consumersOf, type RunningConsumer, type RunningConsumers } from './running-consumers.js';
+import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import { toStartPoint } from '../reading/start-point.js';
 import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.js';

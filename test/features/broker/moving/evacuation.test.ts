@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers.js';
-import { drain } from '../../../../src/features/operations/drain.js';
+import { drain } from '../../../../src/host/operations-service/drain.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
 import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { nodes } from '../cluster-fixture.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { invokeOnNode } from '../../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../../src/host/operations-service/operations-contract.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.js';
 

@@ -1,9 +1,8 @@
 import { call, defineService, type MethodInput, type MethodOutput, stream } from '../../cluster/rpc/contract.js';
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
-import type { VoterRow } from './node-voters.js';
-import { warningsWire, noticesWire } from '../../host/health-wire.js';
-import type { WeakPoint } from '../../host/node-health.js';
+import { warningsWire, noticesWire } from '../health-wire.js';
+import type { WeakPoint } from '../node-health.js';
 
 /** The state of a node that an operator must know before a change such as a drain or a backup. */
 export interface NodeCondition {
@@ -37,6 +36,17 @@ export interface NodeCondition {
    */
   readonly unreached?: readonly string[];
 }
+
+/** A voter, as `scalebus registry voters status` shows it. */
+export type VoterRow = { readonly address: string } & (
+  | {
+      readonly role: 'client' | 'standby' | 'follower' | 'candidate' | 'leader';
+      readonly node: string;
+      readonly term: number;
+      readonly index: number;
+    }
+  | { readonly role: 'down'; readonly error: string }
+);
 
 export interface DrainRequest {
   /** Maximum wait for complete replicas. With 0, the node does not check them. */

@@ -1,5 +1,5 @@
-import { defineFeature } from '../../host/feature.js';
-import { dataKeysOf } from '../../host/node-data-keys.js';
+import { defineFeature } from '../feature.js';
+import { dataKeysOf } from '../node-data-keys.js';
 import { KeyAgreement } from './key-agreement.js';
 import { SecretConverter } from './secret-converter.js';
 

@@ -1,4 +1,4 @@
-import { ownVersion, readVersion, type VersionSource, versionToText } from '../../host/node-version.js';
+import { ownVersion, readVersion, type VersionSource, versionToText } from '../node-version.js';
 import { type Finding, warnUnless } from './finding.js';
 
 /** The name of the finding of `compareVersions`. */

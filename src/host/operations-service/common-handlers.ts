@@ -1,6 +1,6 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { healthOf } from '../../host/node-health.js';
-import type { FeatureHost } from '../../host/feature.js';
+import { healthOf } from '../node-health.js';
+import type { FeatureHost } from '../feature.js';
 import { drain } from './drain.js';
 import type { NodeCondition, OperationsMethods } from './operations-contract.js';
 
@@ -16,9 +16,7 @@ type StateMethod =
   | 'readBackup'
   | 'endBackup';
 
-/**
- * The handlers that need no feature. A node of `scalebus/core` has them too, so this file must not import any feature.
- */
+/** The handlers that need no feature. A node of `scalebus/core` has them too. */
 export function createCommonHandlers(
   node: FeatureHost,
   readCondition: () => NodeCondition | Promise<NodeCondition>,

@@ -1,11 +1,11 @@
-import type { HostNode } from '../../host/host-node.js';
-import { nodeServiceName } from '../../host/node-version.js';
+import type { HostNode } from '../host-node.js';
+import { nodeServiceName } from '../node-version.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { judgeMachine, readMachineInfo } from './machine-checks.js';
-import { checkClock } from './network-checks.js';
+import { checkClock } from './check-clock.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
 import { compareVersions, describeVersion } from './version-checks.js';
-import { type Concern, healthOf } from '../../host/node-health.js';
+import { type Concern, healthOf } from '../node-health.js';
 
 /**
  * Maximum number of peers whose clocks are compared. One wrong clock differs from all others, so a few comparisons find

@@ -1,8 +1,7 @@
 /** Compatibility with nodes of release 0.2.0, which misreport the replicas of partitioned streams. */
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
-import type { StreamInfo } from '../../state/streams/api.js';
 import { type NodeCondition, invokeOnNode, type OperationsCaller } from './operations-contract.js';
-import { describeUnreplicated, findUnreplicated } from './unreplicated-streams.js';
+import { describeUnreplicated, findUnreplicated, type StreamReplicas } from './unreplicated-streams.js';
 
 const timeoutMs = 3000;
 
@@ -31,7 +30,7 @@ export async function fetchCondition(
 }
 
 /** Calls the service by name, because `scalebus/core` supports draining too and must not load the streams feature. */
-function listStreams(caller: OperationsCaller, node: string): Promise<readonly StreamInfo[]>;
+function listStreams(caller: OperationsCaller, node: string): Promise<readonly StreamReplicas[]>;
 function listStreams(caller: OperationsCaller, node: string): Promise<unknown> {
   return caller.invoke('scalebus.stream-access', 'list', undefined, { node, timeoutMs });
 }

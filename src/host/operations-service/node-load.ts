@@ -2,7 +2,7 @@ import { onAbort } from '../../base/abort-listener.js';
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-checks.js';
 import { Pending } from '../../base/pending.js';
-import type { HostNode } from '../../host/host-node.js';
+import type { HostNode } from '../host-node.js';
 import { measureLoad } from './measure-load.js';
 import { type LoadRequest, type LoadResult, invokeOnNode, operationsContract } from './operations-contract.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { invokeOnNode } from '../../../src/features/operations/operations-contract.js';
+import { invokeOnNode } from '../../../src/host/operations-service/operations-contract.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { startVoters } from '../../state/registry/embedded/voter-cluster.js';
-import { BusyCluster } from './busy-cluster.js';
+import { BusyCluster } from '../../features/operations/busy-cluster.js';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { compareVersions } from '../../../src/features/operations/version-checks.js';
+import { compareVersions } from '../../../src/host/operations-service/version-checks.js';
 import { versionTag } from '../../../src/host/node-version.js';
 
 function compare(...nodes: readonly (readonly [node: string, version: string])[]): string {

@@ -3,8 +3,8 @@ import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { WarningLog } from '../../base/warning-log.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
-import type { KeyChoice } from '../../host/data-keys.js';
-import type { FeatureHost } from '../../host/feature.js';
+import type { KeyChoice } from '../data-keys.js';
+import type { FeatureHost } from '../feature.js';
 
 /**
  * A service that is registered only for its tags, which are replicated to every member. Nodes without a key and older

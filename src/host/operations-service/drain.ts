@@ -1,12 +1,12 @@
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-checks.js';
-import type { HostNode } from '../../host/host-node.js';
+import type { HostNode } from '../host-node.js';
 import { after } from '../../base/clock.js';
 import { endsInTime, sleep } from '../../base/time/waiting.js';
 import { findDrainObstacles, obstaclesToText } from './drain-obstacles.js';
 import { type DrainRequest, operationsContract } from './operations-contract.js';
-import { perNode } from '../../host/host-of.js';
-import { evacuationsOf } from '../../host/node-modules.js';
+import { perNode } from '../host-of.js';
+import { evacuationsOf } from '../node-modules.js';
 
 /**
  * The drain state of a node. `claims` has an entry for each drain request that has announced that this node stops next.

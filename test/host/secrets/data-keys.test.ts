@@ -6,7 +6,7 @@ import { openEntry, sealEntry } from '../../../src/features/devices/directory/se
 import { healthOf } from '../../../src/host/node-health.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { departedGraceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
+import { departedGraceMs, secretsTable } from '../../../src/host/secrets/key-agreement.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];

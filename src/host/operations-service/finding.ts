@@ -1,5 +1,5 @@
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import type { WeakPoint } from '../../host/node-health.js';
+import type { WeakPoint } from '../node-health.js';
 
 /** The result of one check of `scalebus doctor`. */
 export interface Finding {

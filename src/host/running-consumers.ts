@@ -23,8 +23,8 @@ export class RunningConsumers {
 const consumersByBus = new WeakMap<object, RunningConsumers>();
 
 /**
- * Returns the consumers of the node that owns this bus. The node can thus read them without loading the streams
- * feature.
+ * Returns the consumers of the node that owns this bus. The streams feature adds them, so a node of `scalebus/core`
+ * has none.
  */
 export function consumersOf(bus: object): RunningConsumers {
   const consumers = consumersByBus.get(bus) ?? new RunningConsumers();

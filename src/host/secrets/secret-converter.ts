@@ -2,12 +2,12 @@ import type { CancelTimer } from '../../base/clock.js';
 import { errorText, withoutCode } from '../../base/errors.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { every } from '../../base/time/every.js';
-import { clockTable } from '../../host/clock-watch.js';
-import { healthOf } from '../../host/node-health.js';
-import type { DataKeys } from '../../host/data-keys.js';
-import type { FeatureHost } from '../../host/feature.js';
-import { joinTable } from '../../host/join-marks.js';
-import { coreTag } from '../../host/node-version.js';
+import { clockTable } from '../clock-watch.js';
+import { healthOf } from '../node-health.js';
+import type { DataKeys } from '../data-keys.js';
+import type { FeatureHost } from '../feature.js';
+import { joinTable } from '../join-marks.js';
+import { coreTag } from '../node-version.js';
 import { type KeyAgreement, type OtherMembers, secretsTable } from './key-agreement.js';
 import { secretMetrics } from './secret-metrics.js';
 

@@ -1,0 +1,26 @@
+/** The fields of a `StreamInfo` that describe the replicas of a stream. */
+export interface StreamReplicas {
+  readonly name: string;
+  /** The leader. */
+  readonly home: string;
+  /** The in-sync follower, if there is one. */
+  readonly copy?: string;
+  readonly definition: { readonly copies?: number | undefined };
+  readonly partitions?: readonly StreamReplicas[];
+}
+
+/** Describes each replicated stream or partition that only its leader has in full. */
+export function findUnreplicated(leader: string, streams: readonly StreamReplicas[]): readonly string[] {
+  return streams
+    .flatMap((stream) => stream.partitions ?? stream)
+    .filter(({ home, copy, definition: { copies = 1 } }) => home === leader && copies > 1 && copy === undefined)
+    .map(describeUnreplicated);
+}
+
+/**
+ * Describes a stream without an in-sync replica. The wording must not change: nodes of 0.2.0 send the same string, and
+ * `fetchCondition` recognizes their false reports by it.
+ */
+export function describeUnreplicated({ name }: StreamReplicas): string {
+  return `stream ${name} lacks an in-sync replica`;
+}
