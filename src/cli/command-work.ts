@@ -134,7 +134,7 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
     pause,
     nodesOf,
     require: locate,
-    ask: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
+    call: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
       const { service, name } = wire;
       const defaultTarget = await locate(service);
       const capable = await wire.findAble?.(input, () => guest.instances(service.name));

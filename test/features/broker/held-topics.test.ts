@@ -20,7 +20,7 @@ describe('the topics that another broker holds back', () => {
     };
     const deps = {
       clock,
-      peers: { self: 'a', others: new Map([['b', undefined]]), ask },
+      peers: { self: 'a', others: new Map([['b', undefined]]), request: ask },
       users: { usage },
       limits: { queueMax: 1000 },
       isCrowded: () => false,
@@ -70,7 +70,7 @@ describe('the topics that another broker holds back', () => {
     });
     const held: HeldTopics = new HeldTopics({
       clock,
-      peers: { self: 'a', others: new Map(), ask: (node: string, hold: HeldRequest) => held.receive(hold, node) },
+      peers: { self: 'a', others: new Map(), request: (node: string, hold: HeldRequest) => held.receive(hold, node) },
       users: { usage },
       limits: { queueMax: 1000 },
       isCrowded: () => false,

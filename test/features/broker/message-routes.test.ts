@@ -25,7 +25,7 @@ describe('the routes of an MQTT message', () => {
         toBytes: () => new Uint8Array(),
         findSlots: () => [0],
         routes: { findGroups: () => [] },
-        outbox: { ask: store },
+        outbox: { request: store },
       },
     };
     const job = { serial: { source: 's', number: 1 }, job: { kind: 'publish', willId: 'w' } };
