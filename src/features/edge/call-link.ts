@@ -102,7 +102,7 @@ export class CallLink {
       const { service } = instance;
       if (!isEdgeInstance(instance) && this.#mayCross('call', service.name)) services.set(service.name, service);
     }
-    const list = [...services.values()].toSorted((left, permission) => (left.name < permission.name ? -1 : 1));
+    const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
     const text = JSON.stringify(list);
     if (text === this.#offered) return;
     this.#offered = text;
