@@ -25,7 +25,11 @@ export const noPermissions: Rights = {
 
 const topicPermissions = ['publish', 'subscribe', 'request', 'answer'] as const;
 
-/** Looks up accounts and roles in fixed maps. The constructor throws `invalid-topic` for a malformed pattern. */
+/**
+ * The credentials and permissions of accounts that do not change: those in a node's options, or one version of an
+ * account resource. `LiveAccess` combines several of these into the current accounts of a node. The constructor throws
+ * `invalid-topic` for a malformed pattern.
+ */
 export class AccountAccess implements FixedAccess {
   readonly accounts: ReadonlySet<string>;
   readonly #accounts: ReadonlyMap<string, KnownAccount>;

@@ -1,3 +1,10 @@
+/**
+ * Turns the permission lists of an account or API token into *grants*: one predicate per action, which a `Principal`
+ * calls for each operation. For example, `publish: ['/room/**']` becomes a function that accepts `/room/kitchen`. An
+ * undefined grant refuses the action altogether.
+ *
+ * An *edge* is a node or cluster in another place that connects with an account.
+ */
 import {
   findNextSegment,
   findPatternEnd,
@@ -17,8 +24,9 @@ import { createDeviceSet, type Labels } from './scope.js';
 import { isSystemGroup, isSystemStream } from './system-names.js';
 
 /**
- * Compiles the permissions of an account into one predicate per action. Permissions name bus topics even for MQTT
- * clients: `/mqtt/room/**` covers the filter `room/#`. Throws `invalid-topic`.
+ * Compiles the permissions of an account into grants. Permissions name bus topics even for MQTT clients:
+ * `/mqtt/room/**` covers the filter `room/#`. `labelsOf` returns the labels of a device, for selectors such as
+ * `site=north`. Throws `invalid-topic`.
  */
 export function permissionsToGrants(permissions: Rights, labelsOf: (device: string) => Labels): Grants {
   const publish = findTopicGrant(permissions.publish);
@@ -116,6 +124,7 @@ function findProgramGrant(names: readonly string[] | undefined, isSystem: (name:
   return names?.includes('*') === true ? (name) => !isSystem(name) || names.includes(name) : findNameGrant(names);
 }
 
+/** The subject is `stream/consumer`. The permission may name that consumer, or its whole stream. */
 function findConsumeGrant(names: readonly string[] = []): Grants['consume'] {
   const hasStream = findProgramGrant(names, isSystemStream);
   return hasStream && ((name) => names.includes(name) || hasStream(name.replace(/\/[^/]*$/, '')));

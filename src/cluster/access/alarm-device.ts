@@ -1,3 +1,8 @@
+/**
+ * Determines which device an alarm is about, so that an account that is restricted to some devices sees only their
+ * alarms. A rule raises one alarm per *key*, the string by which it groups its events, and that key need not be a
+ * device name.
+ */
 import { readField } from '../../base/errors.js';
 import { findOwnName, findTenant, toClusterName } from '../../base/tenant-names.js';
 
@@ -11,9 +16,9 @@ export interface AlarmNames {
 }
 
 /**
- * Returns the cluster-wide name of the device that an alarm belongs to. The first of these applies: the device that its
- * value names (as a report does), its `device` field, its key. The name is qualified with the tenant in `tenant`, or
- * else with the tenant of the rule.
+ * Returns the cluster-wide name of the device that an alarm belongs to, which is `product/id` with the tenant's prefix,
+ * if any. The first of these applies: the device that its value names (as a device report does), its `device` field,
+ * its key. The tenant is the one in the field `tenant`, or else that of the rule.
  */
 export function alarmToDevice({ rule, key, value, device: given, tenant }: AlarmNames): string {
   const device = findValueDevice(value) ?? (typeof given === 'string' ? given : key);

@@ -1,3 +1,12 @@
+/**
+ * The types through which a node looks up accounts and their permissions. An *entry point* is a place where callers
+ * from outside the cluster connect, such as the console, the MQTT broker or the link of an edge. After a login it
+ * obtains a `Principal`, the object that decides what this caller may do.
+ *
+ * An *edge* is a node or cluster in another place that connects with an account. A *worker* is a program that takes job
+ * runs, records, events or calls over HTTP. A *tenant* is a customer who shares the cluster and sees only its own
+ * names.
+ */
 import type { Unlisten } from '../../base/listeners.js';
 import type { DeviceLabels } from './device-labels.js';
 import type { Principal } from './principal.js';
@@ -65,7 +74,7 @@ export type ListedPermission = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas'
 
 /** The authorization service of a node. Every entry point for callers that are not cluster members consults it. */
 export interface Access extends FixedAccess {
-  /** Revocations, keyed by account name. */
+  /** Signals, by account name, that the principals of an account are no longer valid. */
   readonly revocations: Revocations;
   /**
    * Labels of the devices that accounts select by label, keyed by `product/id`. The devices feature fills this table.
@@ -74,14 +83,14 @@ export interface Access extends FixedAccess {
   /** @internal Maps the MQTT topics of device protocols to their devices. The devices feature fills this table. */
   readonly topics: ClusterTopics;
   /**
-   * Checks whether the cluster has a history. The history feature sets this function when the node has joined; until
-   * then it returns true.
+   * Checks whether the cluster stores a history of device readings. If it does, topics below `/history` belong to
+   * devices. The history feature sets this function when the node has joined; until then it returns true.
    */
   hasHistory: () => boolean;
   /**
    * Returns a principal with the current permissions of an account. Any change to the account revokes that principal.
-   * An unknown account gets no permissions. Neither does the account of a tenant, unless the entry point (`entryPoint`)
-   * declares that it translates tenant names.
+   * An unknown account gets no permissions. Neither does the account of a tenant, unless `entryPoint` declares that the
+   * caller translates between the tenant's own names and the cluster-wide ones.
    */
   principalOf(account: string, entryPoint?: 'translates-tenants'): Principal;
   /**

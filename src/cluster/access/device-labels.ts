@@ -2,8 +2,9 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { Labels } from './scope.js';
 
 /**
- * The device labels that permissions depend on, keyed by `product/id`. Labels change without a revocation, so code that
- * caches a decision MUST call `listen`.
+ * The device labels that permissions depend on, keyed by `product/id`. An account can be restricted to devices with a
+ * label, such as `site=north`, and its permission checks read the labels here. The devices feature keeps the table up
+ * to date. A change of labels revokes no login, so code that caches an access decision MUST call `listen`.
  */
 export class DeviceLabels {
   readonly #byDevice = new Map<string, Labels>();

@@ -1,3 +1,13 @@
+/**
+ * The vocabulary of authorization for a *principal*, an authenticated caller from outside the cluster. An *action* is
+ * what it attempts, such as `publish`, and the *subject* is what it attempts it on, such as a topic. A *grant* is a
+ * predicate that decides on the subjects of one action. Each kind of login supplies its grants, and `Principal.allows`
+ * evaluates them.
+ *
+ * An *edge* is a node or cluster in another place that connects with an account. A *worker* is a program that takes
+ * work from a node over HTTP.
+ */
+
 /** A device, with its product and id as separate strings. */
 export interface NamedDevice {
   readonly product: string;
@@ -12,9 +22,12 @@ export interface Subjects {
   /** Receive one event. For an alarm, the value determines which device it belongs to. */
   readonly receive: { readonly topic: string; readonly value: unknown };
   readonly request: string;
+  /** Respond to requests on a topic. */
   readonly answer: string;
   readonly call: string;
+  /** Offer the named service, as an edge does. */
   readonly serve: string;
+  /** Read the named stream. */
   readonly follow: string;
   /** Append to the named stream. */
   readonly append: string;
@@ -31,7 +44,9 @@ export interface Subjects {
   readonly provide: string;
   /** Join the named bus group. */
   readonly join: string;
+  /** View the named console area. */
   readonly view: string;
+  /** View and change the named console area. */
   readonly manage: string;
   /** Act as the named edge. */
   readonly edge: string;
@@ -71,9 +86,9 @@ export function always(): boolean {
 }
 
 /**
- * Builds the grants `speak` and `take-over`. A login without a device list may act for any device whose topics it may
- * publish on, which is checked for each message. A subscription has no message to check, so `take-over` checks the
- * publish permission in advance.
+ * Builds the grants `speak` and `take-over`. The argument `speak` is undefined for a login without a device list. Such
+ * a login may act for any device whose topics it may publish on, which is checked for each message. A subscription has
+ * no message to check, so `take-over` checks the publish permission in advance.
  */
 export function deviceGrants(
   speak: Grants['speak'],

@@ -15,6 +15,7 @@ import { accessMetrics } from './access-metrics.js';
 
 /** One attempt to log in with a secret. */
 export interface LoginAttempt {
+  /** The entry point at which the attempt arrived. */
   readonly way: 'cluster' | 'edge' | 'rsocket' | 'console' | 'mqtt' | 'devices';
   /** `host:port`, or a host. */
   readonly remote: string;

@@ -34,12 +34,15 @@ const closedPerTurn = 50;
 const pauseMs = 10;
 
 /**
- * Last resort for a node whose heap fills with memory that the heap guard has not counted, or cannot refuse. It acts on
- * the measured heap, and uses the estimated charges only to choose which owners to act against. It takes at most one
- * step per full garbage collection, because only a collection shows what the previous step has freed.
+ * Closes client connections as a last resort, so that a node does not crash when its heap fills up. Normally `Usage`
+ * prevents that: it charges estimated heap bytes to each *owner* (a login, or its tenant) and refuses new work. This
+ * class handles memory that `Usage` has not counted, or cannot refuse. It acts on the measured heap, and uses the
+ * charges only to choose which owners to act against.
  *
- * Above `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then
- * half of the rest at each further step. From `urgentShare`, the first step already closes connections. See
+ * It takes at most one step per full garbage collection, because only a collection shows what the previous step has
+ * freed. The thresholds `fullShare`, `urgentShare` and `lastShare` are increasing fractions of the heap limit. Above
+ * `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then half of
+ * the rest at each further step. From `urgentShare`, the first step already closes connections. See
  * docs/decisions/0052-quotas.md.
  */
 export class HeapBackstop {
@@ -53,11 +56,11 @@ export class HeapBackstop {
   #unwatch: Unlisten | undefined;
   /** True while the timer for the next batch of `#due` is pending. */
   #isClosing = false;
-  /** The latest measure taken since the heap was last below `fullShare`. */
+  /** The latest action taken since the heap was last below `fullShare`. */
   #stage: 'nothing' | 'refused' | 'closed' = 'nothing';
   /**
-   * Baseline for detecting growth: the heap share without stored data, at the last step or the last reading below
-   * `fullShare`.
+   * Baseline for detecting growth: the used fraction of the heap without stored data, at the last step or the last
+   * measurement below `fullShare`. `Infinity` until the first measurement.
    */
   #baselineShare = Infinity;
 

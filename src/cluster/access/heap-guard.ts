@@ -1,3 +1,8 @@
+/**
+ * The arithmetic of the heap guard, which keeps clients from filling the heap of a node. `Usage` charges estimated heap
+ * bytes to each *owner* (a login, or its tenant). It uses these functions to compare the charges with the measured
+ * heap, and refuses the largest owners first when the heap runs short.
+ */
 import { findOwnerBytesMin } from '../../base/heap-table.js';
 
 /** A measurement of the part of the heap that holds long-lived objects. */
@@ -19,8 +24,8 @@ export interface HeldBytes {
    */
   readonly stored: number;
   /**
-   * Bytes that owners have left behind, in addition to `all`. They may be freed already, so they count only up to the
-   * measured heap.
+   * Bytes of the device records that remain after their owners have disconnected, in addition to `all`. They may be
+   * freed already, so they count only up to the measured heap.
    */
   readonly left: number;
 }

@@ -22,7 +22,14 @@ export interface ItemCapacity {
  */
 export type RetainedItems = 'last' | 'all';
 
-/** Charges a login for the heap that the items of one response stream occupy on their way to it. */
+/**
+ * Accounts for the heap that the items of one streamed response occupy on their way to a client, so that a slow reader
+ * cannot fill the heap of the node. The estimated size of the items is *charged* to the reader's login, which means
+ * that it counts against that login's memory budget.
+ *
+ * `Usage.holdItems` creates one per stream. The caller calls `add` when an item arrives and `finish` when the reader
+ * has processed it, pauses a local source while `isFull`, and calls `close` at the end.
+ */
 export class HeldItems {
   readonly #capacity: ItemCapacity;
   readonly #retained: RetainedItems;

@@ -16,8 +16,10 @@ export interface LateWork {
 }
 
 /**
- * Limits the memory of handlers that are still running although their callers no longer wait. Those callers have
- * released their own charges, and could otherwise send more work indefinitely.
+ * Limits the memory of *late* handlers: those of service calls and bus requests that are still running although their
+ * callers no longer wait. Such a request has stopped counting against its caller, who could otherwise time out and send
+ * more work indefinitely. The serving side calls `add` when a caller gives up, which charges the estimated bytes to
+ * `LateWork.owner`, and calls `findRefusal` before it starts a new handler.
  */
 export class LateHandlers {
   readonly #allBytesMax: number;
@@ -43,8 +45,8 @@ export class LateHandlers {
   }
 
   /**
-   * Charges the work until the returned function is called, or until `run` is garbage-collected. The function is
-   * idempotent.
+   * Charges the work until the returned function is called, or until `run`, the object that represents this execution
+   * of the handler, is garbage-collected. The function is idempotent.
    */
   add(run: object, work: LateWork): () => void {
     const release = this.#count(work.owner, handlerBytes + this.#weigh(work, this.#allBytesMax));

@@ -1,8 +1,8 @@
 import { hashText } from '../../base/hash.js';
 
 /**
- * Offline time after which the directory forgets a device without an entry. This also applies to the record of a
- * removed device.
+ * Offline time after which the device directory forgets a device that was never registered. This also applies to the
+ * record of a removed device.
  */
 export const forgetMs: number = 7 * 86_400_000;
 
@@ -27,9 +27,13 @@ interface Registered {
 }
 
 /**
- * Estimates the heap that device records still take after their owners have disconnected. It mirrors the rules of the
- * device directory: a registered device counts until it is removed. Any other device counts until the end of the period
- * after the one in which it was last seen.
+ * Estimates the heap that device records still take after the login that caused them has disconnected. `Usage` adds
+ * these bytes to the charges of that login or its tenant (the *owner*), so that nobody can fill the heap by connecting
+ * under ever new device names.
+ *
+ * The estimate mirrors the rules of the device directory, which holds the records. A registered device counts until it
+ * is removed. Any other device counts until the end of the period of `forgetMs` after the one in which it was last
+ * seen.
  */
 export class LeftoverDevices {
   #recent = createPeriod();
@@ -111,7 +115,10 @@ export class LeftoverDevices {
     for (const [owner, { count }] of owners) if (count === 1) owners.delete(owner);
   }
 
-  /** Returns the shard and key of a device. The key is a small integer, which needs no heap allocation. */
+  /**
+   * Returns the map that holds a device, and its key in that map. The key is a small integer, which needs no heap
+   * allocation.
+   */
   #locate(device: string): readonly [shard: Map<number, Registered>, key: number] {
     return [(this.#registrants[hashText(device, 1) % shardCount] ??= new Map()), hashText(device) >>> 2];
   }

@@ -13,8 +13,12 @@ import { findTenant, readLoginName, toClusterName } from '../../base/tenant-name
 const mayHaveHistory = (): boolean => true;
 
 /**
- * The `Access` of a node. It combines the accounts from the node's options with the accounts, roles and tenants that
- * are added, changed and removed at run time, and revokes the principals that a change affects.
+ * The current accounts, roles and tenants of a node. It combines the accounts from the node's options with those that
+ * are added, changed and removed at run time.
+ *
+ * Entry points such as the console and the MQTT broker get a *principal* from it for each login: an immutable object
+ * that decides what the caller may do. A change *revokes* the principals that it affects, which then allow nothing, and
+ * their connections are closed.
  */
 export class LiveAccess implements Access {
   /** The accounts from the node's options. */
@@ -59,6 +63,10 @@ export class LiveAccess implements Access {
     if (revocation !== undefined) this.#onChange(account, revocation);
   }
 
+  /**
+   * Removes an account that was added at run time. `late` is set if this node learns of the deletion some time after it
+   * was made.
+   */
   delete(account: string, late?: LateChange): void {
     if (!this.#added.delete(account)) return;
     this.#names.delete(account);
@@ -187,6 +195,7 @@ export class LiveAccess implements Access {
   }
 }
 
+/** The one name under which `#roleChanges` signals a change to any role. */
 const anyRole = '*';
 const noLabels: Labels = {};
 

@@ -1,3 +1,8 @@
+/**
+ * Detects when the payloads of queued MQTT messages are about to exhaust the memory of the process. `Usage` calls it
+ * with each measurement, and then refuses publishers or stops queues from growing. An *owner* is the login or tenant to
+ * which a queue is charged, and a *share* is a fraction of the memory limit.
+ */
 import type { HeapShares } from './heap-guard.js';
 import { lastShare } from '../../base/heap-table.js';
 
@@ -15,7 +20,10 @@ export interface MemoryReading {
 
 /** The memory pressure that queued payloads cause. */
 export interface QueuePressure {
-  /** How full the memory is. The thresholds are the same as for the heap. */
+  /**
+   * How full the memory is. `withCopies` includes `reserveShare`, and decides when publishers are refused; `used`
+   * decides when messages are dropped. The thresholds are the same as for the heap.
+   */
   readonly shares: HeapShares;
   /** The thresholds apply only to owners with at least this many queued bytes. */
   readonly queuedMin: number;
@@ -43,8 +51,8 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   for (const { queued } of owners) largestBytes = Math.max(largestBytes, queued);
   if (largestBytes < bytesMin) return undefined;
   const share = memory.residentBytes / memory.limitBytes;
-  // Memory can be full before a queue counts as large. Its publishers are refused only from then on, so it needs the
-  // reserve too.
+  // The memory can be full before a queue counts as large, and its publishers are refused only from then on. Let such a
+  // queue grow by the reserve before messages are dropped.
   const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
   const used = isInReserve && share < lastShare ? 0 : share;
   return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };

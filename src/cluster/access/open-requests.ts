@@ -3,7 +3,11 @@ import { shareOfHeap } from '../../base/heap-table.js';
 /** An owner that holds at most this many bytes is admitted even while others have used up the shared capacity. */
 export const smallBytes = 262_144;
 
-/** Tracks the estimated heap bytes of requests that are waiting for their responses, per owner and in total. */
+/**
+ * Limits the heap that requests from outside the cluster occupy while they wait for their responses. `Usage` charges
+ * the estimated bytes of each request to its *owner* (the login that sent it, or its tenant), and checks the per-owner
+ * and total limits here. Both are fractions of `limitBytes`, the heap limit of the process.
+ */
 export class OpenRequests {
   readonly #byOwner = new Map<string, number>();
   #totalBytes = 0;

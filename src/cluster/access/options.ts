@@ -1,3 +1,10 @@
+/**
+ * The options `accounts` and `roles` of a node: their fields, their validation, and the merging of an account's
+ * permissions with those of its roles.
+ *
+ * An *edge* is a node or cluster in another place that connects to this cluster, its *hub*, with an account. A *worker*
+ * is a program that takes work from a node over HTTP.
+ */
 import type { Given } from '../../config/field.js';
 import { boolean, converted, either, fields, having, list, map, secret, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';

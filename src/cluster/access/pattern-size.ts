@@ -1,6 +1,7 @@
 /**
- * Limits and cost estimates for patterns from outside the cluster, measured after their alternatives are expanded, as a
- * bus subscription requires.
+ * Limits and heap estimates for the topic patterns that clients and tenants subscribe to. A short pattern can be
+ * expensive, because the bus expands its alternatives: `/a,b/c,d` becomes four patterns. Patterns are therefore counted
+ * and weighed in their expanded form.
  */
 import { ClusterError } from '../../base/errors.js';
 import { measurePattern } from '../../base/topic.js';
@@ -15,8 +16,9 @@ export const patternsMax = 1000;
 export const patternsAdvice = `at most ${patternsMax} patterns, where a,b/c,d counts as 4; use wildcards`;
 
 /**
- * Estimated heap bytes. Each segment of a wildcard pattern can be a tree node in both the index of the bus and the
- * index of the sinks.
+ * Estimated heap bytes per expanded pattern, per character, and per segment of a wildcard pattern. Each such segment
+ * can be a tree node in two indexes: that of the bus, and that of the streams, rules and bridges that take device
+ * reports.
  */
 const costs = { pattern: 500, character: 4, wideSegment: 150 };
 
