@@ -41,7 +41,9 @@ export interface PrincipalInfo {
   readonly scope?: Scope;
   readonly quotas?: OwnQuotas | undefined;
   readonly revoked?: RevokedSignal;
-  /** Set if the login is an API token, so that a refusal can name it. */
+  /**
+   * Set if the login is an API token, so that a refusal can name it. `maker` is the principal that created the token.
+   */
   readonly token?: { readonly id: string; readonly maker: Principal; hasExpired(): boolean };
 }
 
@@ -49,8 +51,12 @@ export interface PrincipalInfo {
 export type Permission = { [A in Action]: Subjects[A] extends string ? A : never }[Action];
 
 /**
- * An authenticated caller from outside the cluster, such as an account, a device or an API token. Every entry point
- * delegates authorization to it and has no rules of its own.
+ * An authenticated caller from outside the cluster, such as an account, a device or an API token. Every entry point,
+ * such as the console or the MQTT broker, delegates authorization to it and has no rules of its own.
+ *
+ * An *action* is what the caller attempts, such as `publish`, and its *subject* is the target, such as a topic. A
+ * *grant* is the login's predicate for one action. The *scope* confines the caller to a tenant, a topic prefix or a set
+ * of devices, whatever its grants say.
  *
  * `allows` makes the decision, in these steps:
  * 1. The principal must not be revoked, and must have a grant for the action.
@@ -104,8 +110,8 @@ export class Principal {
   }
 
   /**
-   * Like `allows`, for a message whose device the gateway checks separately with `speak`. Ignores which devices the
-   * protocols assign to the topic.
+   * Like `allows`, for a message that goes through the device gateway, which checks the message's device separately
+   * with the action `speak`. Ignores which devices the protocols assign to the topic.
    */
   allowsAtGateway(action: 'mqtt-publish' | 'mqtt-read', topic: string): boolean {
     if (this.allows(action, topic)) return true;
@@ -155,7 +161,8 @@ export class Principal {
 
   #allowsPattern(pattern: string): boolean {
     return parsePattern(pattern).every(({ text, exact }) => {
-      // Subscribing to telemetry makes the nodes produce it, so the permission must cover the whole pattern.
+      // Subscribing to traces or logs makes the nodes produce them, so the permission must cover the whole pattern. To
+      // test that, each wildcard is replaced by the dummy segment `%`.
       if (isTelemetryTopic(text)) return this.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'));
       return exact && !pattern.includes(',') ? this.allows('subscribe', text) : this.hasAny('subscribe');
     });
@@ -205,7 +212,8 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   manage: (area) => area,
   edge: (name) => name,
   'edge-publish': (topic, principal) => (isTenantReport(topic, principal) ? undefined : findWritable(topic, principal)),
-  // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
+  // A hub may collect the audit logs of its edges, which are on a system topic. A record is stored and not published,
+  // so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
     return !isClosed && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
@@ -293,6 +301,10 @@ function findTenantTopic(topic: string, tenant: string): string | undefined {
   return topic.startsWith(root) ? topic.slice(root.length) : undefined;
 }
 
+/**
+ * Checks whether a topic carries the status events that only nodes may publish, such as a device going online. This
+ * includes such topics below the prefix of an edge.
+ */
 function isReport(topic: string, { scope }: Principal): boolean {
   if (isReportTopic(topic)) return true;
   return (

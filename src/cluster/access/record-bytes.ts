@@ -37,8 +37,13 @@ export interface RecordCapacity {
 type ByTenant = Map<string | undefined, number>;
 
 /**
- * Tracks and limits the bytes of the device records that a node owns. Records live outside the heap. A record names no
- * login, so they are counted per tenant.
+ * Keeps device records from filling the memory of a node or its state store, where they are saved. A *record* is what
+ * the device directory stores about one device, such as its labels and settings. The directory divides the devices into
+ * *slots*, which move between nodes as a whole. It reports the record sizes of this node's slots here, and checks
+ * through `Usage` before it lets a record grow.
+ *
+ * Records live outside the heap. A record names no login, so they are counted per tenant; `undefined` stands for the
+ * devices without a tenant.
  */
 export class RecordBytes {
   readonly #slots = new Map<number, ByTenant>();
@@ -68,8 +73,8 @@ export class RecordBytes {
   }
 
   /**
-   * Takes new readings, on which all decisions are based until the next call. The state store is included, because a
-   * full store would block everything that the node writes there.
+   * Updates the fill level, on which all decisions are based until the next call. The state store is included, because
+   * a full store would block everything that the node writes there.
    */
   measure(memory: MemoryReading, store?: RecordCapacity): void {
     let allBytes = 0;

@@ -1,3 +1,9 @@
+/**
+ * Ends logins when their account, device, token or tenant changes. A *principal* is the authorized identity of one
+ * login, and it holds a `RevokedSignal` for its name. `Revocations.revoke` fires the signals of that name: the
+ * principals then allow nothing, and their connections are closed. The `Revocation` says what happens to the stored
+ * MQTT sessions of the name.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
@@ -29,8 +35,8 @@ export interface Revocation {
    */
   readonly late?: LateChange | undefined;
   /**
-   * Set if a permission was removed. Returns the permissions at the time of the call: a session is ended if they still
-   * refuse it a while later.
+   * Set if a permission was removed. Returns the permissions that apply when it is called. A stored session is checked
+   * against them a while later, and ended if they still refuse it.
    */
   readonly findRights?: () => SessionRights;
 }
@@ -94,6 +100,7 @@ export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedS
 
 /** The last revocation of a name. */
 interface LastRevocation {
+  /** The value of `Revocations.count` after this revocation. */
   readonly count: number;
   readonly revocation: Revocation;
   /** The `count` of the last revocation that did not have `isByProgram`, or 0. */
@@ -155,8 +162,9 @@ export class Revocations {
   }
 
   /**
-   * Returns the `since` for a login that a hook has just admitted, skipping revocations that the application made in
-   * the meantime. Otherwise a hook that renews the secret at each login would admit nobody.
+   * Returns the `since` argument of `signalOf` for a login that an application hook has just admitted. It skips the
+   * revocations that the application itself made in the meantime. Otherwise a hook that renews the secret at each login
+   * would admit nobody.
    */
   afterHook(name: string, since: number): number {
     return (this.#last.get(name)?.countOfOthers ?? 0) > since ? since : this.#count;
@@ -175,7 +183,10 @@ export class Revocations {
 
 const namesMax = 100_000;
 
-/** Checks whether a login is exempt from a revocation, because its secret is new enough. */
+/**
+ * Checks whether a login is exempt from a revocation, because its secret is new enough. If either time is missing, it
+ * is not exempt.
+ */
 function exempts({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infinity): boolean {
   return secretSinceMs >= sparesSinceMs;
 }

@@ -1,3 +1,12 @@
+/**
+ * Confines a *principal*, an authenticated caller from outside the cluster, to a tenant, a topic prefix or a set of
+ * devices. `Principal.allows` calls these checks before it consults any permission. Most of them work out which device
+ * a topic belongs to: an account with `devices: ['boiler/*']` must not get `/device/pump/p1/report`, even if it may
+ * subscribe to `/**`.
+ *
+ * An *edge* is a node or cluster in another place. Its events appear in this cluster, its *hub*, below a prefix such as
+ * `/hall1`.
+ */
 import { readField } from '../../base/errors.js';
 import { segmentToText } from '../../base/topic.js';
 import { type AlarmNames, alarmToDevice } from './alarm-device.js';
@@ -93,8 +102,8 @@ export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): b
 }
 
 /**
- * Returns false if a bus event describes an MQTT client whose login name and client id are both not devices in the
- * scope.
+ * Returns false for an event about an MQTT client, unless the client's login name or client id is a device in the
+ * scope. Other events pass.
  */
 export function hasClient(scope: Scope, topic: string, value: unknown): boolean {
   const { devices } = scope;
@@ -176,6 +185,7 @@ export function findOwnFilter(
   return levels.length === 0 ? undefined : { filter: levels.join('/'), group };
 }
 
+/** Checks whether every device topic that the filter of a shared subscription can match belongs to one of `devices`. */
 function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
   const [filter, protocols] = [levels.join('/'), topics?.protocols ?? []];
   if (!protocols.every((protocol) => protocol.listDevices(filter).every((device) => devices.has(device)))) return false;

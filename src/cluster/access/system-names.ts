@@ -1,3 +1,10 @@
+/**
+ * The topics, services, streams, groups and headers that scalebus reserves for itself. Nodes trust what arrives under
+ * these names, so the permission checks and entry points use this file to keep callers from outside the cluster away
+ * from them. The `sign…` functions add the reserved headers that say which account sent a message.
+ *
+ * An *edge* is a node or cluster in another place that exchanges events with this one.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { normalizeTopic } from '../../base/topic.js';
 import type { BusEvent } from '../bus/api.js';

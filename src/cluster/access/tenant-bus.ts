@@ -1,3 +1,9 @@
+/**
+ * Isolates tenants on the event bus. A tenant is a customer who shares the cluster, and all its topics lie below
+ * `/$tenant/NAME`. The tenant never sees that prefix: its *own* topic `/room/1` is `/$tenant/acme/room/1` in
+ * *cluster-wide* form. A tenant's rules and console sessions reach the bus through `toTenantBus`, which translates in
+ * both directions.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { busRootOf } from '../../base/tenant-names.js';
 import { measurePattern, normalizeTopic } from '../../base/topic.js';

@@ -1,3 +1,8 @@
+/**
+ * Counters that limit how much work one tenant can have queued on a node, however many rules, streams and receivers it
+ * creates. The queues themselves update and check them. A *sink* is a stream, rule or bridge that must take a device
+ * report, and a *receiver* is a resource that sends alarms to a mailbox, a webhook or a chat.
+ */
 import type { Clock } from '../../base/clock.js';
 import { perClock } from '../../base/time/per-clock.js';
 

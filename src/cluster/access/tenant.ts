@@ -1,3 +1,7 @@
+/**
+ * The settings of a tenant, which is a customer who shares the cluster and sees nothing of the others. The *operator*
+ * runs the cluster, and defines each tenant in a resource of the kind `tenant`.
+ */
 import type { Resolved } from '../../config/field.js';
 import { boolean, count, fields, list, size, text } from '../../config/kinds.js';
 import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
@@ -52,8 +56,8 @@ export interface Tenant extends Resolved<typeof tenantFields> {
 }
 
 /**
- * Returns the payer for a login of a tenant. The tenant is charged, and the login becomes its `part`, with quotas of
- * its own.
+ * Returns the `Payer` for a login of a tenant, which says whose quotas its resource usage counts against. The tenant is
+ * charged. `part` is the login itself, which is also counted against quotas of its own.
  */
 export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
   // Entry points count some things only if the payer has that quota, so give the tenant an infinite one for each quota

@@ -1,3 +1,12 @@
+/**
+ * Works out which device an MQTT topic belongs to, for device protocols that have their own topic layout. A protocol
+ * declares templates such as `{ topic: 'tele/{device}/#', device: 'meter/{device}' }`, by which `tele/m1/state` belongs
+ * to `meter/m1`. The broker derives from them what a device may publish and read, and the `devices` permission which
+ * topics an account may see.
+ *
+ * A *sender* is a device that may publish on a topic. A *parent* is a device that carries the messages of another one,
+ * its *child*.
+ */
 import { Listeners } from '../../base/listeners.js';
 import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { jsonTopicOwners } from './device-topics.js';
@@ -45,8 +54,8 @@ interface TopicMatch {
 export class TopicOwners {
   readonly #entries: readonly Entry[];
   /**
-   * The device of each announced topic. There can be many thousands, so they are looked up exactly instead of by
-   * pattern.
+   * The device of each topic that a device has announced at run time. There can be many thousands, so they are looked
+   * up exactly instead of by pattern.
    */
   readonly #announced = new Map<string, string>();
   /** Cache of the last lookup, because a message for many subscribers is checked once for each of them. */
@@ -82,8 +91,8 @@ export class TopicOwners {
   }
 
   /**
-   * Checks whether the matching entry names a single device and begins with a fixed level. A broader entry may match
-   * unrelated topics by chance.
+   * Checks whether a topic clearly belongs to this protocol: the matching entry names a single device and begins with a
+   * fixed level. A broader entry may match unrelated topics by chance.
    */
   claims(topic: string): boolean {
     const { entry } = this.#find(topic);
@@ -91,7 +100,8 @@ export class TopicOwners {
   }
 
   /**
-   * Checks whether a topic names no single device, and its senders include a wildcard or a device that `has` accepts.
+   * Checks whether a topic is shared by several devices, and one of the devices that `has` accepts may be a sender
+   * there. A wildcard sender always counts.
    */
   isSharedWith(has: (device: string) => boolean, topic: string): boolean {
     const { entry, names } = this.#find(topic);

@@ -16,7 +16,10 @@ export function createTraffic(): Traffic {
   return { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0, connections: 0, connectedSeconds: 0 };
 }
 
-/** Counts the traffic of one tenant on one node. A message costs two additions. */
+/**
+ * Counts the traffic of one tenant's clients on one node. The usage ledger collects the counts with `take`, to record
+ * how much each tenant has used. A message costs two additions.
+ */
 export class UsageMeter {
   readonly #clock: Clock;
   #traffic = createTraffic();

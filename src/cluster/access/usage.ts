@@ -50,7 +50,7 @@ interface Tally extends Record<HeldKind, number> {
   queueBytes: number;
   /** The part of `bytes` that outlives connections. */
   storedBytes: number;
-  /** Messages that the owner's sessions share. See `Holding.share`. */
+  /** Messages that several sessions of the owner have queued. Each is charged only once. */
   shared?: Map<object, SharedMessage>;
   rate: RateLimit | undefined;
   /** The quota for which `rate` was created. */
@@ -79,14 +79,19 @@ const freeRetainedBytes = 4096;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
 
 /**
- * Resource accounting and admission control for one node. Entry points call it before they accept a connection,
- * session, filter, request or message from outside the cluster.
+ * Resource accounting and admission control for one node. Entry points, such as the MQTT broker and the console, call
+ * it before they accept a connection, session, filter, request or message from outside the cluster.
  *
- * Usage is charged to an *owner*: a login, or its tenant. Each connection, session or request charges through a
- * `Holding`, which releases everything when it closes. Work is refused for two reasons:
+ * Usage is charged to an *owner*: a login, or its tenant. A `Payer` is an owner with its quotas, and a *tally* is the
+ * owner's current totals. Each connection, session or request charges through a `Holding`, which releases everything
+ * when it closes. A *share* is a fraction of the available heap or memory; `nearShare`, `fullShare` and `lastShare` are
+ * increasing thresholds. Work is refused for two reasons:
  * - A quota of the owner, or of the login within a tenant (`Payer.part`), would be exceeded.
  * - Memory is running out. From `nearShare`, the largest owners get nothing new; from `fullShare`, nobody does. Queued
  *   messages are refused last, because that loses them. If refusing is not enough, `HeapBackstop` closes connections.
+ *
+ * `HeapShares.withCopies` counts stored data twice. That reserves capacity for the replicas that this node may have to
+ * load when another node fails.
  *
  * Byte counts are estimates, which are compared with a measurement at most `readPeriodMs` old. Invariants: a tally is
  * the sum of its owner's open holdings, and is never removed while one is open. Every refusal is reported to
@@ -95,7 +100,9 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
 export class Usage {
   /** Limits handlers that outlive their callers. Undefined without `readHeap`. */
   readonly late: LateHandlers | undefined;
+  /** The heap that device records still take after their owners have disconnected. */
   readonly left = new LeftoverDevices();
+  /** The size of the device records that this node owns, outside the heap. */
   readonly records = new RecordBytes();
   readonly #limitBytes: number | undefined;
   readonly #deps: UsageDeps;
@@ -152,7 +159,10 @@ export class Usage {
     return findHeapShares(this.#heap, this.#held);
   }
 
-  /** Starts counting for a connection or a session. The holding MUST be closed. */
+  /**
+   * Starts counting for a connection or a session. `place` is `stored` for data that outlives connections. The holding
+   * MUST be closed.
+   */
   open(payer: Payer, place: 'memory' | 'stored' = 'memory'): Holding {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
@@ -327,7 +337,8 @@ export class Usage {
 
   /**
    * Like `findRefusal`, for a message that is queued in a client's session. While all publishers are made to wait, the
-   * message may also use the capacity that is reserved for the replicas of other nodes.
+   * message may also use the capacity that is reserved for the replicas of other nodes. With `holdsIndefinitely`, that
+   * wait has no time limit.
    */
   findLastRefusal(payer: Payer, bytes: number, holdsIndefinitely: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
@@ -337,8 +348,8 @@ export class Usage {
   }
 
   /**
-   * Like `findLastRefusal`, for a strict session. Its publishers are refused much earlier, so a message that still
-   * arrives is already acknowledged, or is a will.
+   * Like `findLastRefusal`, for a strict session, which favours consistency over availability. Its publishers are
+   * refused much earlier, so a message that still arrives is already acknowledged, or is a will.
    */
   findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
@@ -362,6 +373,7 @@ export class Usage {
     return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));
   }
 
+  /** Checks whether an owner is among the largest, which are refused first. */
   #isLarge(owner: string): boolean {
     if (this.#heap === undefined) return false;
     if (this.#largestBytes === undefined) {

@@ -1,3 +1,9 @@
+/**
+ * The types and heap estimates with which `Usage` limits what clients consume on a node. Connections, MQTT sessions,
+ * filters, devices and messages are charged to an *owner*: the login that caused them, or its tenant. Quotas limit
+ * their amounts. The heap estimates let the node refuse the largest owners when its heap runs short.
+ */
+
 /** How much an owner may use on one node. A missing quota means no limit. */
 export interface Quotas {
   readonly connectionsMax?: number | undefined;
