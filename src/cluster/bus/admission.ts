@@ -24,8 +24,10 @@ export interface Admitted {
 }
 
 /**
- * Decides whether a subscription or responder may be added on this node. Checks its options, access, group, and the
- * number of dedicated lanes.
+ * Decides whether a subscription or responder may be added to the bus of this node. `BusCore` calls it for each
+ * `subscribe`, `respond` and `update`. It checks the options, the `allow` hook, the strategy of the group, and the
+ * number of dedicated lanes. A *dedicated lane* is the separate channel that every other node opens for a subscription
+ * with `overflow: 'block'`.
  */
 export class Admission {
   readonly #deps: AdmissionDeps;
@@ -103,7 +105,7 @@ export interface AdmissionDeps {
   /** This node's name. */
   readonly self: string;
   readonly hooks: BusHooks;
-  /** `undefined` in a bus without a cluster. */
+  /** The connection of the bus to other nodes. `undefined` in a bus without a cluster. */
   readonly outlet: Outlet | undefined;
 }
 

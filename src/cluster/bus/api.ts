@@ -1,3 +1,11 @@
+/**
+ * The interface of the event bus: publish and subscribe, and request and response, on topics such as
+ * `/room/kitchen/temperature`. Subscriptions select topics by patterns with wildcards, and get the events of every
+ * node. A *group* is a set of subscriptions, its *members*, of which only one gets each event. The bus stores nothing.
+ *
+ * A *lossless* subscription has `overflow: 'block'`. It gets the events of each other node on its own *lane*, a channel
+ * with backpressure. A topic in *normal form* has a leading slash and no trailing one.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { Tracing } from '../../io/metrics/tracing.js';
@@ -278,13 +286,14 @@ export interface BusForwarding {
   /** @internal */
   readonly audience: BusAudience;
   /**
-   * Makes other nodes send only those events of the subscription that match the returned patterns. The subscription
-   * MUST have no group, no `only` and no lane of its own.
+   * Makes other nodes send only those events of the subscription that match the patterns which the caller adds to the
+   * returned set. The subscription MUST have no group and no `only`, and MUST NOT be lossless.
    */
   narrow(subscription: BusSubscription): RequestedPatterns;
   /**
-   * Publishes with options that the caller has validated. Does nothing and returns `undefined` if the event needs the
-   * general methods, because of a group, a lossless subscription on another node, a key, an expiry, a hook or a span.
+   * Publishes with options that the caller has validated. With `isConfirmed`, the other nodes confirm the delivery
+   * through `Forwarded.missing`. Does nothing and returns `undefined` if the event needs the general methods, because
+   * of a group, a lossless subscription on another node, a key, an expiry, a hook or a span.
    */
   publish(topic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined;
 }

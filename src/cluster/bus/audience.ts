@@ -7,6 +7,7 @@ import { SubscriptionHandle } from './subscription.js';
 
 export interface AudienceDeps {
   readonly delivery: LocalDelivery;
+  /** Returns the connection of the bus to other nodes, or `undefined` in a bus without a cluster. */
   readonly outlet: () => Outlet | undefined;
   /**
    * Returns true if publishing has an effect even without a subscriber: a hook, a value check, a span, a counter, or
@@ -15,7 +16,11 @@ export interface AudienceDeps {
   readonly isObserved: () => boolean;
 }
 
-/** Checks whether a topic has any receiver, on this node or another, so that a sender can skip publishing. */
+/**
+ * Checks whether any subscription, on this node or another, would get an event on a topic. The MQTT broker and the
+ * publisher of device reports deliver many messages by their own means, and skip the bus when nobody else is
+ * subscribed. They may cache the result until `revision` changes.
+ */
 export class Audience implements BusAudience {
   /** The bus MUST increment this whenever a subscription on any node, or the result of `isObserved`, changes. */
   revision = 0;

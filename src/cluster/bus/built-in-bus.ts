@@ -8,12 +8,14 @@ import { builtIn } from './subscribe-options.js';
 export type FeatureBus = EventBus & { readonly bypass: BusBypass };
 
 /**
- * Creates the view of a bus that scalebus itself uses. Its subscriptions and responders have `isBuiltIn`; all others
- * belong to the application.
+ * Creates the view of a node's bus that the features of scalebus use. It marks their subscriptions and responders as
+ * built in, which distinguishes them from those of the application. Built-in handlers run without the application's
+ * request context and middleware, and continue while the node drains.
  */
 export function createBuiltInBus(bus: FeatureBus): FeatureBus {
   const mark = { [builtIn]: true };
-  // A relayed event, such as one from `publishAt`, keeps its `meta` even on a node without contexts.
+  // Sending normally strips the header with the `meta` of a request context, on a node that does not use contexts. The
+  // mark preserves it for an event that a feature only relays, such as one from `publishAt`.
   const relay = <Options extends PublishOptions>(options: Options | undefined): Options | undefined =>
     options?.headers?.[metaHeader] === undefined ? options : { ...options, ...mark };
   return {

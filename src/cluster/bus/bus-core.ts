@@ -73,6 +73,10 @@ import { SubscriptionHandle, type SubscriptionOwner } from './subscription.js';
 import { createSubscriptionFilter } from './subscription-filter.js';
 
 export interface BusCoreDeps extends EventBusDeps {
+  /**
+   * Propagates *request contexts*, which carry metadata (`meta`) from a handler to what it sends, and runs middleware.
+   * Present only on a node with the option `context` or `middleware`.
+   */
   readonly contexts?: NodeContexts | undefined;
 }
 
@@ -88,14 +92,18 @@ export interface BusCoreDeps extends EventBusDeps {
  * `stopped`. Invariants:
  * - Adding, updating or closing a subscription updates `delivery`, `followers`, `audience.revision` and the outlet in
  *   the same synchronous step.
- * - The outlet is notified only of subscriptions and responders with the option `broker`.
+ * - The outlet is notified only of subscriptions and responders with the option `broker`, which means that they accept
+ *   events or requests from other nodes.
  * - Errors of handlers and listeners go to `onFault`, and are never thrown to a publisher.
  */
 export class BusCore implements EventBus {
   readonly delivery: LocalDelivery;
   readonly requests: BusRequests;
+  /** Lets a feature publish an event while skipping the subscriptions to which it delivers that event itself. */
   readonly bypass: BusBypass;
+  /** Lets a frequent sender check whether a topic has any subscriber. */
   readonly audience: Audience;
+  /** The subscriptions to traces and logs, which nodes produce only on demand. */
   readonly followers: Followers = new Followers();
   tracing: Tracing | undefined;
   readonly #deps: BusCoreDeps;
@@ -200,8 +208,8 @@ export class BusCore implements EventBus {
   }
 
   /**
-   * Removes the `meta` header of an application without contexts, even from headers that it forwards. With contexts,
-   * the application's view of the bus has already replaced that header.
+   * On a node without request contexts, removes the `meta` header from what the application sends, even from headers
+   * that it forwards. With contexts, the application's view of the bus has already replaced that header.
    */
   #stripMeta<Options extends PublishOptions>(options: Options): Options {
     const stripped = withoutMeta(options);
@@ -443,7 +451,7 @@ export class BusCore implements EventBus {
     } finally {
       this.requests.stop(this.#stopReason);
       this.#outlet?.stop();
-      // The lanes have reported the outcomes that they know, so expire the remaining confirmations.
+      // Stopping the outlet has reported all outcomes that are known, so expire the remaining confirmations.
       this.#deadlines.expireAll();
       this.#stopListeners.tell(this.#stopReason);
     }

@@ -45,13 +45,17 @@ export interface BusRequestsDeps {
 }
 
 /**
- * Request and response on the bus. `BusCore` calls it to send this node's requests, and the cluster layer calls
- * `serveRemote` with the requests of other nodes.
+ * Request and response on the bus. A *responder* is a handler that was registered with `respond` for a topic pattern.
+ * `BusCore` calls this class to send this node's requests, and the cluster layer calls `serveRemote` with the requests
+ * of other nodes.
  *
- * A request goes to every matching responder outside a group, and to one member of each group. The requester chooses
- * the node for each group, and that node chooses its member. Responders on suspected nodes are used only if no other
- * responder is certain to serve the topic. The targets are fixed when the request starts; an `OpenRequest` then
- * collects their responses and enforces the deadline.
+ * A request goes to every matching responder outside a group (called *plain*), and to one member of each group. The
+ * requester chooses the node for each group, and that node chooses its member. Responders on nodes that are suspected
+ * of having failed are used only if no other responder is certain to serve the topic. The targets are fixed when the
+ * request starts; an `OpenRequest` then collects their responses and enforces the deadline.
+ *
+ * A responder may serve only some topics of its pattern. Its node then first gets a *probe* (`isQuestion`), which runs
+ * no handler and only checks the topic.
  *
  * A request is in `#open` from its start until its caller stops reading, so that `stop` can fail it.
  */
@@ -238,7 +242,8 @@ export class BusRequests {
   }
 
   /**
-   * Selects the responders of this node that should respond: all outside groups, and one of each group in `ask.groups`.
+   * Selects the responders of this node that should respond: all outside groups if `selection.plain` is set, and one of
+   * each group in `selection.groups`.
    */
   #choose(topic: string, selection: LocalSelection): readonly Responder[] {
     const matching = this.#trie
@@ -294,9 +299,11 @@ export class BusRequests {
 }
 
 interface LocalSelection {
+  /** True if the request comes from another node. */
   readonly foreign: boolean;
   readonly plain: boolean;
   readonly groups: readonly string[];
+  /** The string that the group strategy `by-key` hashes to choose a member. */
   readonly key: string;
 }
 

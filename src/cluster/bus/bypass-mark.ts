@@ -1,15 +1,20 @@
+/**
+ * The *mark*: a header with which the publishing node makes other nodes skip some of their subscriptions for one event.
+ * With replication, a device report is delivered to the streams that record it by separate calls, which are retried
+ * until it is stored. The report is also published for ordinary subscribers. The streams subscribe to the bus too, and
+ * would get it twice without the mark.
+ */
 import { hashText } from '../../base/hash.js';
 
 /**
- * The header that lists the subscriptions to skip, because they get the event by another path. It exists only between
- * two nodes, and applications cannot set it. Because of its `mqtt-` prefix, brokers of every release neither accept it
- * from clients nor pass it to them.
+ * The header that lists the ids of the subscriptions to skip. It exists only between two nodes, and applications cannot
+ * set it. Because of its `mqtt-` prefix, brokers of every release neither accept it from clients nor pass it to them.
  */
 export const bypassHeader = 'mqtt-bypass';
 
 /**
- * The header value for an event that is only for the groups for which the receiving node was chosen. All other
- * subscriptions have already received it.
+ * The header value for an event that is handed to another member of a group. The receiving node delivers it only to
+ * that group, because all other subscriptions have already received it.
  */
 export const groupOnlyMark = 'group-only';
 

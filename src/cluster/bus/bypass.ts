@@ -1,3 +1,12 @@
+/**
+ * Lets a publisher make the bus skip, or *bypass*, some subscriptions and groups for one event.
+ *
+ * The bus can lose events, but an acknowledged device report must reach its *sinks*: the streams, rules and bridges
+ * that select its topic. With replication, `SinkPublisher` therefore delivers the report to each sink itself, with
+ * retries, and publishes it on the bus for everyone else. Sinks also subscribe to the bus, so without the bypass they
+ * would get the report twice. Groups are skipped through `exceptGroups`, and subscriptions through the *mark*, a header
+ * that lists their ids.
+ */
 import type {
   BusAudience,
   BusEvent,
@@ -12,7 +21,7 @@ import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderStrings } from './event-options.js';
 import type { Draft } from './hooks.js';
 
-/** The receivers that the bus skips for one event. */
+/** The groups and subscriptions that the bus skips for one event. */
 export interface Bypassed {
   readonly groups: readonly string[];
   /** The ids of subscriptions without a group. */
@@ -26,8 +35,8 @@ export interface Bypassed {
 
 /**
  * Internal option of `subscribe`, for a subscription that `Bypassed.subscriptions` can name. Other nodes learn its id,
- * so that they need not send events that bypass it. The value is the handler for events whose result the publisher, or
- * a later priority, waits for.
+ * so that they need not send events that bypass it. The value is a second handler, which replaces the normal one for an
+ * event whose result the publisher, or a later priority, waits for.
  */
 export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler');
 
@@ -51,14 +60,14 @@ export interface SinkOptions {
 }
 
 /**
- * Chooses the receivers to skip. It gets the event after the hooks and before any receiver, with its topic in normal
- * form.
+ * Chooses the groups and subscriptions to skip. It gets the event after the hooks and before any subscription, with its
+ * topic in normal form.
  */
 export type ChooseBypassed = (draft: Draft) => Bypassed;
 
 /**
- * Internal bus API for a module that delivers an event to some receivers by its own path, because they must not miss
- * it.
+ * Internal bus API for features that take over part of the delivery: `SinkPublisher` for device reports, and HTTP
+ * workers for events that they have failed to handle.
  */
 export interface BusBypass {
   /** True if a hook may change the topic of an event. */
@@ -93,7 +102,7 @@ export interface BusBypass {
 }
 
 /**
- * Returns the options and the mark with which an event skips the chosen receivers. Throws `too-large` if the headers
+ * Returns the options and the mark with which an event skips what `choose` selects. Throws `too-large` if the headers
  * have no space for the mark.
  */
 export function applyBypass(

@@ -1,3 +1,9 @@
+/**
+ * Helpers for choosing the one member of a group that gets an event or request. A *candidate* is one option from which
+ * the group's strategy chooses. The publisher first chooses a node, the *winner*, and that node normally chooses among
+ * its own members. Members with `overflow: 'block'` (*lossless* ones) each have their own channel, or *lane*, so the
+ * publisher chooses among them too.
+ */
 import { groupsWonMax } from '../../base/limits.js';
 import type { Candidate } from './machine/group.js';
 import type { RouteLane, RouteMember } from './outlet.js';

@@ -1,3 +1,9 @@
+/**
+ * Implements `publishConfirmed`, which publishes an event and reports which nodes have confirmed it at the requested
+ * level: `written`, `delivered` or `handled`. The event travels to other nodes on *lanes*, the channels that carry
+ * events to a peer, and a *copy* is the event on one lane. The `wheel…` fields belong to the timer wheel that enforces
+ * the deadlines.
+ */
 import { after, type Clock } from '../../base/clock.js';
 import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
 import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
@@ -13,7 +19,10 @@ export interface ConfirmDeps {
   readonly self: string;
 }
 
-/** Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection. */
+/**
+ * Publishes and waits until all nodes have confirmed, or until the deadline. `choose`, if given, selects groups and
+ * subscriptions that must not get the event. Every error becomes a rejection.
+ */
 export function publishConfirmed(
   publisher: Pick<Publisher, 'publishLocal' | 'publishWatched'>,
   deps: ConfirmDeps,
@@ -233,7 +242,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   #recordFailure(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
-    // The public API promises `handler-failed` for a full queue too. Only the bypass reports `dropped`.
+    // The public API promises `handler-failed` for a full queue too. Only the internal `BusBypass.publish`, which
+    // passes `choose`, reports `dropped`.
     const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
     const why = outcome === 'handler-dropped' ? dropped : outcome;
     (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);

@@ -4,8 +4,10 @@ import { requestTimeoutMs } from './bus-requests.js';
 import type { BusRequestOptions, EventBus } from './event-bus.js';
 
 /**
- * Creates the view of a bus for an application that uses contexts. Everything that it sends carries the current
- * context; messages of built-in modules carry none.
+ * Creates the application's view of the bus on a node that uses request contexts. A *context* belongs to a running
+ * handler, and holds its metadata, deadline and abort signal. This view adds the metadata to the headers of everything
+ * that it sends, and limits requests by the deadline and the signal. The messages of built-in features do not pass
+ * through it, and carry no context.
  */
 export function createContextBus(bus: EventBus, contexts: NodeContexts): EventBus {
   const toRequestOptions = <Options extends BusRequestOptions>(options: Options): Options => {

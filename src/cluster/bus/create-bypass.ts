@@ -16,6 +16,11 @@ export interface BypassDeps extends ConfirmDeps {
   readonly checkRunning: () => void;
 }
 
+/**
+ * Creates the internal bus API for features that take over part of the delivery. Its `publish` skips, or *bypasses*,
+ * the streams, rules and bridges to which the caller delivers a device report itself, with retries, so that they do not
+ * get it twice. Its `passOn` hands an event that one member of a group has not handled to another member.
+ */
 export function createBypass(deps: BypassDeps): BusBypass {
   const { core, audience, publisher, checkRunning } = deps;
   const { onPublish, onDeliver } = deps.hooks;

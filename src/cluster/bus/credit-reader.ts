@@ -3,9 +3,11 @@ import { ClusterError } from '../../base/errors.js';
 import type { CreditRequest, CreditSource } from '../rpc/credit-source.js';
 
 /**
- * Reads a credit source as an async iterable. At most `aheadMax` values are requested in advance. More are requested
- * when half of them are consumed, so that a database cursor can fetch several rows at a time. The producer starts with
- * the first `next`.
+ * Reads a credit source as an async iterable, for `publishFrom`. A *credit source*, which an application creates with
+ * `fromCredit`, is a callback-based producer that sends only as many values as were requested.
+ *
+ * At most `aheadMax` values are requested in advance. More are requested when half of them are consumed, so that a
+ * database cursor can fetch several rows at a time. The producer starts with the first `next`.
  */
 export function readCredit(source: CreditSource<unknown>, aheadMax: number): AsyncIterable<unknown> {
   return { [Symbol.asyncIterator]: () => new CreditReader(source, aheadMax) };
