@@ -1,3 +1,9 @@
+/**
+ * Typed events. `defineEvent` pairs a topic template, such as `/boiler/{id}/report`, with a schema. The resulting
+ * definition wraps the methods of a bus or a stream: it fills in the placeholders, validates values, and gives handlers
+ * the placeholder values as `captures`. Definitions are also recorded for each bus that uses them, so that its AsyncAPI
+ * document can list them.
+ */
 import type { Observable } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
 import { checkOptionNames, describeGiven } from '../../base/option-checks.js';

@@ -1,3 +1,12 @@
+/**
+ * A *delivery plan* lists the subscriptions of this node that match a topic, sorted by priority and divided into
+ * groups. `LocalDelivery` caches one per topic, so that publishing needs no matching or sorting. A group is a set of
+ * subscriptions of which only one gets each event.
+ *
+ * A plan depends on where the event comes from, because a subscription can exclude events of this node (`local: false`)
+ * or of other nodes (`broker: false`). The *shared lane* is the channel on which another node sends the events for all
+ * subscriptions except those with `overflow: 'block'`, which have lanes of their own.
+ */
 import type { Receipt } from './api.js';
 import { hasOwnLane, usesSharedLane } from './subscribe-options.js';
 import type { Subscriber } from './subscriber.js';
@@ -23,7 +32,7 @@ export interface Recipients {
   readonly groups: readonly RecipientGroup[];
   /** The single member of each group. Set only if no group has several. */
   readonly soleMembers?: readonly Subscriber[] | undefined;
-  /** True if priorities differ, so that the tiers must run one after another. */
+  /** True if priorities differ, so that the handlers of each priority must finish before the next ones start. */
   readonly tiered: boolean;
   /** The result of `publish` when all of `plain` accept the event and there are no other recipients. */
   readonly receipt: Receipt;
@@ -37,7 +46,10 @@ export interface RecipientGroup extends ResolvedGroup {
 /** The receipt of an event that nobody received. */
 export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups: 0, dropped: 0 });
 
-/** Returns the plan for a single matching subscription, or `undefined` if the plan depends on the topic. */
+/**
+ * Returns the plan for a single matching subscription, or `undefined` if the plan depends on the topic. That is so with
+ * the option `only`, which accepts just some values of a topic segment.
+ */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
   if (subscriber.isPlain) return new SinglePlan(subscriber);
   if (subscriber.filter.only !== undefined) return undefined;

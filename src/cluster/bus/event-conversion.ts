@@ -1,3 +1,8 @@
+/**
+ * Lets a typed event of `defineEvent` hook into code that reads events. Its *conversion* validates the value against
+ * the schema and fills in the captures. The reader applies it to each event, so that an invalid value can be reported
+ * without ending the Observable or the stream read.
+ */
 import type { BusEvent } from './api.js';
 
 /**

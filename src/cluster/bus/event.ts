@@ -1,3 +1,10 @@
+/**
+ * The two classes behind the `BusEvent` that a handler gets. A `SharedEvent` is created once per event and node. An
+ * `OwnEvent` is the variant for one subscription that decodes the value or has captures, such as `{id}` in its pattern.
+ *
+ * An event may carry its value in *packed* form too, as MessagePack bytes, so that a handler that stores or forwards it
+ * need not encode it again.
+ */
 import type { MonotonicMs } from '../../base/clock.js';
 import { readCaptures, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from './api.js';
@@ -15,7 +22,10 @@ export class SharedEvent implements BusEvent {
   readonly captures: Readonly<Record<string, string>> = noHeaders;
   /** The time after which the event is no longer delivered. */
   readonly expiresAt: MonotonicMs | undefined;
-  /** True if a lossless subscription has reserved queue space for this event. */
+  /**
+   * True if the event arrived from another node for a subscription with `overflow: 'block'`, which has already reserved
+   * queue space for it.
+   */
   readonly isPromised: boolean;
   readonly #mark: string | undefined;
   #packed: Uint8Array | undefined;
@@ -45,7 +55,10 @@ export class SharedEvent implements BusEvent {
     else OwnEvent.forgetPacked(event);
   }
 
-  /** Checks whether a subscription must skip this event, because it gets it by another path. See `BusBypass`. */
+  /**
+   * Checks whether the subscription with this id must skip the event. A stream skips a device report that the
+   * publishing node delivers to it directly, with retries.
+   */
   isBypassing(subscription: string | undefined): boolean {
     return this.#mark !== undefined && isBypassed(this.#mark, this.topic, subscription);
   }
@@ -57,7 +70,9 @@ export interface EventMetadata {
   readonly source: string;
   readonly expiresAt: MonotonicMs | undefined;
   readonly isPromised?: boolean;
-  /** Lists the subscriptions that skip the event. See `createMark`. */
+  /**
+   * Encodes the ids of the subscriptions that must skip the event, because the publisher delivers it to them directly.
+   */
   readonly mark?: string | undefined;
   readonly packed?: Uint8Array | undefined;
 }
@@ -91,12 +106,12 @@ export class OwnEvent implements BusEvent {
     return #expiresAt in event ? event.#expiresAt : undefined;
   }
 
-  /** See `SharedEvent.findPacked`. */
+  /** Returns the encoded value of an `OwnEvent`, if it has one. */
   static findPacked(event: BusEvent): Uint8Array | undefined {
     return #packed in event ? event.#packed : undefined;
   }
 
-  /** See `SharedEvent.forgetPacked`. */
+  /** Discards the encoded value of an `OwnEvent` whose value may have changed. */
   static forgetPacked(event: BusEvent): void {
     if (#packed in event) event.#packed = undefined;
   }

@@ -1,3 +1,10 @@
+/**
+ * The result of `bus.explain(topic)`, which helps to find out why an event does or does not arrive.
+ *
+ * The *interest* of a node is the table in which it announces its subscriptions to the others, and `plain` counts the
+ * responders outside groups. A *lossless* subscription has `overflow: 'block'`, and gets events on its own channel, or
+ * *lane*.
+ */
 import type { GroupStrategy } from './api.js';
 import type { DeliveryPlan } from './delivery-plan.js';
 import type { LocalDelivery } from './local-delivery.js';

@@ -3,8 +3,9 @@ import type { BusEvent } from './api.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 
 /**
- * Tracks the subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes produce spans and
- * log events only while such a subscription exists; one to `/**` does not count.
+ * Tracks the *followers*: the subscriptions in the cluster whose pattern begins with `/trace/` or `/logging/`. Nodes
+ * publish their spans and log lines only while such a subscription exists; one to `/**` does not count. The bus reports
+ * its own subscriptions and those of its peers here, and the node's telemetry checks what is followed.
  */
 export class Followers {
   /** Called after each change. */
@@ -13,6 +14,7 @@ export class Followers {
   /** Prefixes of the topics whose traces are followed. Computed on first use after a change. */
   #tracedPrefixes: readonly string[] | undefined;
 
+  /** Records the patterns of `owner`, which is a local subscription or one that a peer has announced. */
   set(owner: object, patterns: readonly TopicPattern[]): void {
     if (!patterns.some(isFollowing)) return this.delete(owner);
     this.#patterns.set(owner, patterns.filter(isFollowing));
@@ -69,8 +71,8 @@ export function namesNotes(pattern: string): boolean {
 }
 
 /**
- * Checks whether an event is a span, a log line or a note for the history. An application's own events on these topics
- * do not have the header.
+ * Checks whether an event is a span, a log line or a note for the history. Nodes publish these with an empty
+ * `traceTopicHeader`, which an application's own events on the same topics do not have.
  */
 export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
   return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));

@@ -1,3 +1,9 @@
+/**
+ * The result of `bus.links()`. A *lane* is a channel that carries numbered events in one direction between two nodes.
+ * Subscriptions share one, except *lossless* ones (`overflow: 'block'`), which have their own. An *epoch* identifies
+ * one start of a node.
+ */
+
 /** Counters of the lanes between this node and one peer, for the current epoch of the peer. */
 export interface BusLinkInfo {
   readonly node: string;

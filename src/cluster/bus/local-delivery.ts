@@ -19,8 +19,12 @@ import type { Subscriber } from './subscriber.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 
 /**
- * Delivers events to the subscriptions of this node. Events that a handler publishes are delivered after the current
- * event has reached everyone, so that all subscriptions see the same order.
+ * Matches topics against the subscriptions of this node, and delivers events to them in order of priority. It serves
+ * both the events that this node publishes and those that arrive from other nodes. The caller gets the recipients from
+ * `find`, chooses one member of each group, and passes both to `deliver`.
+ *
+ * Events that a handler publishes are delivered after the current event has reached everyone, so that all subscriptions
+ * see the same order.
  */
 export class LocalDelivery {
   readonly #trie = new TopicTrie<Subscriber, DeliveryPlan>(buildPlan, { buildOne: buildPlanOfOne });
@@ -39,6 +43,7 @@ export class LocalDelivery {
     return this.#trie.find(topic);
   }
 
+  /** Returns the recipients of a broadcast: the subscriptions that share at least one topic with the patterns. */
   findOverlap(patterns: readonly TopicPattern[]): DeliveryPlan {
     return this.#trie.findOverlap(patterns);
   }
@@ -79,9 +84,9 @@ export class LocalDelivery {
   }
 
   /**
-   * Delivers an event to the subscriptions outside groups and to the chosen members, each of which holds `done` until
-   * it finishes. Returns how many accepted it. A re-entrant call queues the event, and returns the number of
-   * recipients.
+   * Delivers an event to the subscriptions outside groups and to the `chosen` group members. `done` is a countdown
+   * latch, which each of them keeps closed until its handler has finished. Returns how many accepted the event. A
+   * re-entrant call queues the event, and returns the number of recipients.
    */
   deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
     if (this.#delivering) return this.#defer({ recipients, chosen, event, done, context: captureContext() });
@@ -141,8 +146,8 @@ function deliverNow(
 }
 
 /**
- * Delivers spans, log lines and notes only to patterns that name them explicitly. A rule or bridge for all topics must
- * not start acting on the log just because an operator is watching it.
+ * Delivers spans, log lines and notes (the commands and alarms for a device history) only to patterns that name them
+ * explicitly. A rule or bridge for all topics must not start acting on the log just because an operator is watching it.
  */
 function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   const isNamed = isTelemetryTopic(event.topic) ? isTelemetryTopic : namesNotes;
@@ -199,14 +204,14 @@ function byPriority(left: Subscriber, right: Subscriber): number {
   return left.options.priority - right.options.priority || left.order - right.order;
 }
 
-/** True for a lossless subscription without capacity for one more event. */
+/** True for a subscription with `overflow: 'block'` that has no capacity for one more event. */
 export function isFull(subscriber: Subscriber): boolean {
   return subscriber.options.overflow === 'block' && !subscriber.hasCapacity;
 }
 
 function memberToCandidate(member: Subscriber): Candidate {
   return {
-    // Use the name of the member's lane, so that all publishing nodes choose the same member for a key.
+    // Other nodes know a `block` member under this name too, so all publishers choose the same member for a key.
     name: String(member.order),
     epoch: 0,
     order: member.order,

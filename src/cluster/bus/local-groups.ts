@@ -5,9 +5,12 @@ import type { ResolvedSubscribeOptions } from './subscribe-options.js';
 export type MemberKind = 'subscription' | 'responder';
 
 /**
- * The groups that have members on this node. All members of a group use the same strategy. Members that get events from
- * other nodes either all use `block` or none does: with `block` the publisher chooses the member itself, otherwise this
- * node chooses.
+ * Keeps the members of each group on this node consistent. A *group* is a set of subscriptions or responders of which
+ * only one gets each event or request, and its *strategy* chooses that one. `Admission` registers each member here.
+ *
+ * All members of a group must use the same strategy. Members that get events from other nodes (the option `broker`)
+ * must either all use `overflow: 'block'` or none of them: with `block` the publisher chooses the member itself,
+ * otherwise this node chooses.
  */
 export class LocalGroups {
   readonly #groups = new Map<string, GroupUse>();
@@ -51,8 +54,8 @@ interface GroupUse {
   readonly strategy: CurrentGroupStrategy;
   members: number;
   /**
-   * Numbers of subscriptions that get events from other nodes, with a dedicated lane (`lossless`) and without one
-   * (`lossy`).
+   * Numbers of subscriptions that get events from other nodes, with `overflow: 'block'` (`lossless`) and with another
+   * policy (`lossy`).
    */
   lossless: number;
   lossy: number;

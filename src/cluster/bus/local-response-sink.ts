@@ -12,7 +12,10 @@ export class LocalResponseSink implements ResponseSink {
   readonly #origin: ErrorOrigin | undefined;
   readonly #checkValues: boolean;
 
-  /** A bus without a cluster has no `origin`, and its errors pass through unchanged. */
+  /**
+   * `sink` receives the converted responses. `origin` names this node in errors; a bus without a cluster has none, and
+   * its errors pass through unchanged. Values are converted only with `checkValues`.
+   */
   constructor(sink: ResponseSink, origin: ErrorOrigin | undefined, checkValues: boolean) {
     this.#sink = sink;
     this.#origin = origin;

@@ -9,6 +9,7 @@ import type { ResponseSink, ResponseSource } from './responses.js';
 /** A recipient of a request: a responder of this node, or another node. */
 export interface RequestTarget {
   readonly node: string;
+  /** Sends the request. `sink` receives the responses, and the returned source grants credit for more or cancels. */
   readonly ask: (sink: ResponseSink) => ResponseSource;
   /**
    * Probes whether the node has a responder for the topic. If this is defined, the request is sent with `ask` only
@@ -27,12 +28,13 @@ export interface OpenRequestOptions {
 }
 
 /**
- * The requester's state for one request to one or more targets. `BusRequests` calls `start` once, and reads the
- * buffered responses with `next`. Each response that is read returns one credit to its source.
+ * The requester's state for one bus request to one or more targets. `BusRequests` calls `start` once, and reads the
+ * buffered responses with `next`. Each response that is read gives its target *credit* to send one more.
  *
- * A target is being probed (only if it has `question`), is running the request, or has ended. The request ends at its
- * deadline, after a pause of `stallMs`, after `answersMax` responses, on cancellation, or when all targets have ended.
- * Targets that are still running are then cancelled, and later responses are ignored.
+ * A node that serves only some topics of its pattern first gets a *probe* (`question`), which checks the topic and runs
+ * no handler. So a target is being probed, is running the request, or has ended. The request ends at its deadline,
+ * after a pause of `stallMs`, after `answersMax` responses, on cancellation, or when all targets have ended. Targets
+ * that are still running are then cancelled, and later responses are ignored.
  *
  * If no target was ever sent the request itself, the deadline gives `no-responders` instead of `deadline-exceeded`,
  * because the request has certainly not run.

@@ -1,3 +1,11 @@
+/**
+ * The boundary between the bus of one node and the cluster. `ClusterOutlet` implements it.
+ *
+ * A *route* lists the other nodes that subscribed to a topic. Events travel to them on *lanes*, channels with a bounded
+ * queue, and a *copy* is one event on one lane. Each peer has one shared lane, and one more for each of its *lossless*
+ * subscriptions, those with `overflow: 'block'`. Only one member of a *group* gets each event; the publisher chooses
+ * its node, the *winner*.
+ */
 import type { TopicPattern } from '../../base/topic.js';
 import type { ConfirmLevel, ConfirmReport, CurrentGroupStrategy, Receipt } from './api.js';
 import type { ResponseSink, ResponseSource, BusRequest } from './responses.js';
@@ -13,8 +21,12 @@ import type { SubscriptionFilter } from './subscription-filter.js';
 export interface Outlet {
   /** Finds the nodes that subscribed to a topic, given in normal form. Fast for frequent topics. */
   find(topic: string): Route;
+  /** Finds the nodes for a broadcast: those whose subscriptions share at least one topic with the patterns. */
   findOverlap(patterns: readonly TopicPattern[]): Route;
-  /** Checks whether `send` would send a copy for a subscription outside groups. See `Outgoing.bypassed`. */
+  /**
+   * Checks whether `send` would send a copy for a subscription outside groups, ignoring the subscriptions whose ids are
+   * in `bypassed`.
+   */
   hasReceivers(route: Route, bypassed: readonly string[]): boolean;
   /** Queues one copy for each node of the route, with the groups that the node was chosen for. */
   send(message: Outgoing): SendResult;
@@ -56,7 +68,7 @@ export interface Outlet {
 /** The other nodes that subscribed to a topic. */
 export interface Route {
   readonly empty: boolean;
-  /** True when all subscriptions outside groups share their node's lane. */
+  /** True if no subscription outside groups is lossless, so that they all use the shared lane of their node. */
   readonly isPlain: boolean;
   /** The result of `publish` when all nodes of a plain route accept the event and there is no local subscriber. */
   readonly receipt: Receipt;
@@ -121,17 +133,21 @@ export interface Outgoing {
   /** True when the topic is a pattern, which receivers compare with the patterns of their subscriptions. */
   readonly broadcast: boolean;
   readonly value: unknown;
-  /** The value in encoded form, if the publisher supplied it. See `packedOption`. */
+  /** The value as MessagePack bytes, if the publisher already had them, so that it need not be encoded again. */
   readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly key: string | undefined;
   readonly ttlMs: number | undefined;
   readonly winners: Winners | undefined;
   readonly confirm: ConfirmListener | undefined;
-  /** Lets the event be held back for batching. See `Bypassed.later`. */
+  /**
+   * If set, the event may be held back for batching until this function calls `send`, or until a later event flushes
+   * the lane.
+   */
   readonly later?: ((send: () => void) => void) | undefined;
   /**
-   * Ids of the subscriptions that get the event by another path. A node that has no other subscription gets no copy.
+   * Ids of the subscriptions to skip, because the publisher delivers the event to them directly, as it does with a
+   * device report for a stream. A node that has no other subscription gets no copy.
    */
   readonly bypassed?: readonly string[] | undefined;
 }
@@ -185,8 +201,8 @@ export interface RemoteResponder {
   /** Number of responders outside groups. */
   readonly plain: number;
   /**
-   * True if each responder outside groups serves only some topics of its pattern, so the node must be probed first. See
-   * `hasTopic`.
+   * True if each responder outside groups serves only some topics of its pattern. The requester must then first check
+   * with the node whether it serves this topic.
    */
   readonly isUnsure: boolean;
   /** True while the membership suspects the node. */

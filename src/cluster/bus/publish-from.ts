@@ -1,3 +1,9 @@
+/**
+ * Implements `bus.publishFrom`, which publishes the values of a source with backpressure. A topic has *capacity* while
+ * its subscriptions with `overflow: 'block'` can take another event. An async iterable or a *credit source* (a producer
+ * from `fromCredit`, which sends only as many values as were requested) is read only then. An Observable cannot be
+ * paused, so its values are queued.
+ */
 import type { Observable } from 'rxjs';
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
@@ -69,7 +75,9 @@ export interface PublishFromTarget {
   whenStopped(run: (reason: string) => void): Unlisten;
 }
 
-/** Publishes all values of a source; see `EventBus.publishFrom`. */
+/**
+ * Publishes all values of a source, and resolves when it has ended. If publishing fails, closes the source and rejects.
+ */
 export async function publishFrom(
   target: PublishFromTarget,
   source: EventSource,
@@ -92,6 +100,10 @@ export async function publishFrom(
   return { published, droppedAtSource, receipt };
 }
 
+/**
+ * Reads a source that can be paused, and publishes each value with `take`. Resolves with the number of dropped values,
+ * which is always 0.
+ */
 async function pull(
   target: PublishFromTarget,
   source: PulledSource,
@@ -135,6 +147,7 @@ function read(
   });
 }
 
+/** Subscribes to an Observable, and publishes each value with `take`. Resolves with the number of dropped values. */
 async function push(
   target: PublishFromTarget,
   source: Observable<unknown>,
