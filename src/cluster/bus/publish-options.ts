@@ -1,3 +1,4 @@
+/** Validates the options that callers pass to the publish and request methods of the bus. */
 import { waitMaxMs } from '../../base/limits.js';
 import { checkNumber, checkOptionNames, checkWord, optionError } from '../../base/option-checks.js';
 import type { ConfirmLevel, ConfirmOptions, PublishOptions } from './api.js';
@@ -7,8 +8,8 @@ import type { BusHooks } from './hooks.js';
 import type { PublishFromOptions } from './publish-from.js';
 
 /**
- * Internal option of `publish` and `request`: the value already encoded by `packInSlices`. Other nodes, edges and
- * streams then get these bytes.
+ * Internal option of `publish` and `request`: the value already encoded as MessagePack by `packInSlices`. Other nodes,
+ * edges and streams then get these bytes, so a large value is not encoded again.
  */
 export const packedOption: unique symbol = Symbol('packed value');
 

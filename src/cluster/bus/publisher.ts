@@ -47,8 +47,12 @@ export interface PublisherDeps {
  * recipients and the route to other nodes, chooses one member of each group, sends, delivers locally, and returns the
  * receipt. It keeps no state between events.
  *
- * `#publishRouted` is the general path. Fast paths skip it for events without hooks or groups that stay on this node, or
- * that have no options and use only shared lanes.
+ * The `Outlet` sends to other nodes on *lanes*, and a *copy* is one event on one lane. Each peer has one shared lane,
+ * and one more for each *lossless* subscription (`overflow: 'block'`). Choosing the group members for an event is its
+ * *election*; in that code, `here` is a group's members on this node and `there` those on other nodes.
+ *
+ * `#publishRouted` is the general path. Fast paths skip it for events without hooks or groups that stay on this node,
+ * or that have no options and use only shared lanes.
  *
  * Invariants:
  * - An event is queued for other nodes before local handlers run, so events that those handlers publish cannot overtake
@@ -119,8 +123,8 @@ export class Publisher {
   }
 
   /**
-   * Publishes a confirmed event. `watch.confirming` receives the outcomes from other nodes, and each local handler
-   * holds `watch.done`.
+   * Publishes a confirmed event. `watch.confirming` receives the outcomes from other nodes, and `watch.done` stays
+   * closed until the local handlers have finished.
    */
   publishWatched(topic: string, value: unknown, options: PublishOptions, watch: Watch): Watched {
     const draft = this.#admit(topic, value, options);
@@ -155,7 +159,10 @@ export class Publisher {
     return local === receipt.local ? receipt : { ...emptyReceipt, local, dropped: receipt.local - local };
   }
 
-  /** Publishes an event that skips the receivers that `choose` selects. See `BusBypass.publish`. */
+  /**
+   * Publishes an event, but skips the groups and subscriptions that `choose` selects. The caller delivers it to those
+   * itself, as with a device report that streams, rules and bridges must not miss.
+   */
   publishWithBypass(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
     checkHookedOptions(options);
     const draft = this.#admit(topic, value, options);
@@ -164,7 +171,10 @@ export class Publisher {
     return this.#publishRouted(this.#route(draft, evaluated, choose), evaluated);
   }
 
-  /** Hands an event to another member of one group. See `BusBypass.passOn`. */
+  /**
+   * Hands an event that one member of a group has not handled to another member, and to nobody else. `except` lists
+   * other nodes that must not be chosen.
+   */
   passOn(event: BusEvent, group: string, except: readonly string[], watch: Watch): Watched {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
@@ -190,7 +200,10 @@ export class Publisher {
     };
   }
 
-  /** Returns the node that would be chosen for a group now. See `BusBypass.findMember`. */
+  /**
+   * Returns the node that would be chosen for a group now, or `undefined` if no member is reachable. `except` lists
+   * other nodes that must not be chosen.
+   */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
     const here = findGroup(this.#delivery.find(topic).match.own.groups, group);
     const there = findGroup(this.#outlet?.find(topic).groups ?? noGroups, group);
@@ -483,8 +496,11 @@ interface RoutedEvent {
   readonly route: Route | undefined;
   readonly options: PublishOptions;
   readonly watch?: Watch | undefined;
+  /** The value of `bypassHeader`, which makes the receiving nodes skip some of their subscriptions. */
   readonly mark?: string | undefined;
+  /** If set, sending to other nodes may be delayed for batching until this function calls its argument. */
   readonly later?: Bypassed['later'];
+  /** The ids of the subscriptions that `mark` lists. */
   readonly bypassed?: readonly string[] | undefined;
 }
 

@@ -21,16 +21,16 @@ import type { SubscriberHost } from './subscriber.js';
 
 /**
  * One handler registered with `respond` on this node. `BusRequests` calls `handle` for each request, whether it comes
- * from this node or another.
+ * from this node or another, and passes a *sink* that takes the responses to the requester.
  *
- * There is no queue: a request either starts or is refused with `overloaded`, at `concurrencyMax` or when abandoned
- * handlers hold too much memory. An accepted request gets an `HandlerRun`, which sends the handler's result, or the
- * items of its async iterable as far as the requester has granted credit.
+ * There is no queue: a request either starts or is refused with `overloaded`. That happens at `concurrencyMax`, or when
+ * *abandoned* handlers, whose requesters no longer wait, hold too much memory. An accepted request gets a `HandlerRun`,
+ * which sends the handler's result, or the items of its async iterable as far as the requester has granted credit.
  *
  * Invariants:
  * - The sink is never called synchronously from `handle`.
  * - The sink gets exactly one `onEnd`, unless the requester cancels first.
- * - A handler counts in `inFlight` until it settles, even if its requester has gone. It is then also charged to
+ * - A handler counts in `inFlight` until it settles, even if it is abandoned. Its memory is then also charged to
  *   `LateHandlers`.
  */
 export class Responder {

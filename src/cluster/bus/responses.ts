@@ -1,10 +1,15 @@
+/**
+ * The types that connect a bus request with whoever responds to it, so that a responder on this node and another node
+ * look alike to the requester. The requester passes a `ResponseSink`, which receives the responses. It gets a
+ * `ResponseSource` back, through which it cancels or grants *credit*, the permission to send more responses.
+ */
 import type { ClusterError } from '../../base/errors.js';
 
 /** A request as it is sent to one node. */
 export interface BusRequest {
   readonly topic: string;
   readonly value: unknown;
-  /** The value in encoded form, if the requester supplied it. See `packedOption`. */
+  /** The value as MessagePack bytes, if the requester already had them, so that it need not be encoded again. */
   readonly packed?: Uint8Array | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
@@ -12,25 +17,31 @@ export interface BusRequest {
   readonly groups: readonly string[];
   /** Whether responders outside groups should respond as well. */
   readonly plain: boolean;
+  /** The string that the group strategy `by-key` hashes to choose a member. */
   readonly key: string;
   /**
    * Marks a probe, which runs no handler and only checks whether a responder serves the topic. Ending without an error
-   * means yes. See `hasTopic`.
+   * means yes.
    */
   readonly isQuestion?: boolean;
 }
 
 /**
  * Internal option of `respond`: a function that checks whether the responder currently serves a topic of its pattern.
+ * The device gateway uses it, because it has one responder for the commands of all its devices.
+ *
  * Other nodes probe this before they send a request. A request that no node has accepted has therefore certainly not
- * run, even if a node is stalled, and the topics need no rows in the interest table.
+ * run, even if a node is stalled, and the single topics need not be announced to the cluster.
  */
 export const hasTopic: unique symbol = Symbol.for('scalebus.hasTopic');
 
 /** Receives the responses of one source. */
 export interface ResponseSink {
   onResponse(value: unknown, headers: Readonly<Record<string, string>>): void;
-  /** Called exactly once, last, with an error if the source failed. MAY be called before `ask` returns. */
+  /**
+   * Called exactly once, last, with an error if the source failed. MAY be called before the call that started the
+   * request returns.
+   */
   onEnd(error: ClusterError | undefined): void;
 }
 

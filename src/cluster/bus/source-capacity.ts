@@ -5,8 +5,10 @@ import type { RecipientGroup } from './delivery-plan.js';
 import type { Subscriber } from './subscriber.js';
 
 /**
- * Backpressure for `publishFrom`. A source may publish on a topic when all lossless subscriptions that could get the
- * next event have capacity. It can also wait until the topic has any subscriber.
+ * Backpressure for `publishFrom`, which publishes the values of a *source* such as an async iterable. The source may
+ * continue when every subscription with `overflow: 'block'` that could get the next event has capacity, on this node
+ * and on others. It can also wait until the topic has any subscriber. The `Outlet` supplies the state of other nodes,
+ * and is absent in a bus without a cluster.
  */
 export class SourceCapacity {
   readonly #delivery: LocalDelivery;
@@ -80,8 +82,9 @@ function callOnce(run: () => void): () => void {
 }
 
 /**
- * If the strategy may choose any member, one member with capacity is enough. Otherwise every member needs capacity. A
- * group without a reachable member has none.
+ * Checks a group, given its members on this node (`here`) and on others (`there`). If the strategy may choose any
+ * member, one member with capacity is enough. Otherwise every member needs capacity. A group without a reachable member
+ * has none.
  */
 function groupHasCapacity(here: RecipientGroup | undefined, there: RouteGroup | undefined): boolean {
   const strategy = here?.strategy ?? there?.strategy ?? 'random';

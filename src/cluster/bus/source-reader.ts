@@ -17,8 +17,9 @@ export interface Failure {
 }
 
 /**
- * Reads an async iterable one value at a time, with backpressure. The reader owns the source: it listens for the errors
- * of a Node.js stream even before the first read, and closes the source however reading ends.
+ * Reads an application's async iterable one value at a time, with backpressure, for `publishFrom` and for responders
+ * that send several responses. The reader owns the source: it listens for the errors of a Node.js stream even before
+ * the first read, and closes the source however reading ends.
  */
 export class SourceReader {
   readonly #clock: Clock;

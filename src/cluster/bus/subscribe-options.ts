@@ -1,3 +1,10 @@
+/**
+ * Validates the options of `subscribe` and `respond`, and applies their defaults.
+ *
+ * Events from another node arrive on a *lane*, a channel from that node. Ordinary subscriptions share one lane per
+ * peer. A *lossless* subscription, one with `overflow: 'block'`, has its own, so that its backpressure slows nobody
+ * else.
+ */
 import { ClusterError } from '../../base/errors.js';
 import {
   checkFlag,
@@ -34,7 +41,9 @@ type InternalOptions = SinkOptions & {
 export interface ResolvedSubscribeOptions {
   /** If `undefined`, the subscription is named by its number. */
   readonly id: string | undefined;
+  /** Whether the subscription gets the events of this node. */
   readonly local: boolean;
+  /** Whether the subscription gets the events of other nodes. */
   readonly broker: boolean;
   readonly group: ResolvedGroup | undefined;
   readonly priority: number;
@@ -48,13 +57,13 @@ export interface ResolvedSubscribeOptions {
   readonly onDropped: ((count: number) => void) | undefined;
   /** True if drops must be logged, because the application has neither chosen a dropping policy nor set `onDropped`. */
   readonly warnsOfDrops: boolean;
-  /** Checks whether a responder currently serves a topic. See `hasTopic`. */
+  /** For a responder that serves only some topics of its pattern, checks whether it currently serves this one. */
   readonly has?: (topic: string) => boolean;
-  /** The handler for events whose result is awaited. See `awaitedHandler`. */
+  /** Replaces the normal handler for an event whose result the publisher, or a later priority, waits for. */
   readonly awaited?: EventHandler;
-  /** Set if the handler reports its own failures. See `reportsFailures`. */
+  /** Set if the handler reports its own failures, so that the bus does not pass them to `onFault`. */
   readonly reportsFailures?: true;
-  /** Set if the subscription belongs to scalebus itself. See `builtIn`. */
+  /** Set if the subscription belongs to scalebus itself rather than to the application. */
   readonly isBuiltIn?: true;
 }
 

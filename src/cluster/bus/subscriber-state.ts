@@ -8,14 +8,20 @@ import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
 
 /**
- * The rarely needed state of a `Subscriber`: for asynchronous handlers, queued, dropped or failed events, and dedicated
- * lanes. Most subscriptions never need it, so it is created on first use.
+ * The rarely needed state of a `Subscriber`, which is one subscription of the bus: for asynchronous handlers, for
+ * queued, dropped or failed events, and for dedicated lanes. Most subscriptions never need it, so it is created on
+ * first use.
+ *
+ * A *dedicated lane* is the channel on which one other node sends events to a subscription with `overflow: 'block'`.
+ * That node may send only as much as it has *credit* for, and `LaneFeed` reserves queue space before it grants credit.
  */
 export class SubscriberState {
   dropped = 0;
   failed = 0;
   revision = 0;
-  /** True while the node is stopping. See `Subscriber.leave`. */
+  /**
+   * True while the node is stopping, so that the events of the group go to members on other nodes, if there are any.
+   */
   isLeaving = false;
   /** Extra queue slots for events from dedicated lanes, beyond `queueMax`. */
   laneCapacity = 0;
@@ -77,5 +83,6 @@ export interface QueuedEvent {
   readonly arrivedAt: MonotonicMs | undefined;
   /** The event may start only when this barrier, of the previous priority, is open. */
   readonly before: Barrier | undefined;
+  /** The barrier through which the publisher, or the next priority, waits for this event to be handled. */
   readonly done: Barrier | undefined;
 }

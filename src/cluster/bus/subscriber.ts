@@ -90,7 +90,10 @@ export class Subscriber implements SubscriptionStats {
     this.#takesShared = takesShared(this.options, filter);
   }
 
-  /** True if the subscription has no group, and gets every matching event from this node and from shared lanes. */
+  /**
+   * True if the subscription has no group, and gets every matching event from this node and from the channel that it
+   * shares with other subscriptions. That excludes `only` and `overflow: 'block'`.
+   */
   get isPlain(): boolean {
     const { local, broker, group } = this.options;
     if (!local || !broker || group !== undefined || hasOwnLane(this.options)) return false;
@@ -151,7 +154,10 @@ export class Subscriber implements SubscriptionStats {
     if (this.options.group !== undefined) this.state.isLeaving = true;
   }
 
-  /** Number of events that the subscription could accept now without dropping one, excluding reserved slots. */
+  /**
+   * Number of events that the subscription could accept now without dropping one. It excludes the queue slots that are
+   * reserved for events in transit from other nodes.
+   */
   get capacity(): number {
     const { concurrencyMax, queueMax } = this.options;
     const state = this.#state;
@@ -159,14 +165,18 @@ export class Subscriber implements SubscriptionStats {
     return concurrencyMax - state.running + queueMax + state.laneCapacity - this.queued - state.reserved;
   }
 
-  /** True if a local publisher may add one more event. Slots set aside for lanes do not count. */
+  /** True if a local publisher may add one more event. Queue slots that are set aside for other nodes do not count. */
   get hasCapacity(): boolean {
     return this.capacity > (this.#state?.laneCapacityWithheld ?? 0);
   }
 
   /**
-   * Accepts an event, or returns false if it is dropped or the subscription has stopped. The handler starts only after
-   * `before` opens. An accepted event holds `done` and settles it exactly once, whatever happens to the event.
+   * Accepts an event, or returns false if it is dropped or the subscription has stopped. An event that is marked to
+   * skip this subscription counts as accepted, because its publisher delivers it directly.
+   *
+   * Both barriers are countdown latches. `before` is that of the previous priority, and the handler starts only after
+   * it opens. `done` lets the publisher or the next priority wait: an accepted event adds a hold to it and settles that
+   * exactly once, whatever happens to the event.
    */
   offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
     if (this.#stopped) return false;
@@ -371,6 +381,10 @@ export class Subscriber implements SubscriptionStats {
     this.#host.onFault({ kind, subscription: this.id, topic, error });
   }
 
+  /**
+   * Queues an event, and applies the overflow policy. `isPromised` means that queue space was reserved for the event
+   * before another node sent it.
+   */
   #enqueue(waiting: QueuedEvent, isPromised: boolean): boolean {
     const { overflow, queueMax } = this.options;
     const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneCapacityMax : 0)));
@@ -509,5 +523,8 @@ const warnEveryMs = 60_000;
 const dropWarning =
   'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
 
-/** Maximum number of extra queue slots for lanes: one batch each for a thousand peers. */
+/**
+ * Maximum number of extra queue slots that a `block` subscription has for other nodes: one batch each for a thousand
+ * peers.
+ */
 const laneCapacityMax = 65_536;

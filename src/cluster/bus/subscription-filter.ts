@@ -10,7 +10,11 @@ import {
 } from '../../base/topic.js';
 import type { OnlyValues } from './api.js';
 
-/** Which topics a subscription gets: its patterns, and the set in `only`. Immutable; an update creates a new one. */
+/**
+ * Which topics a subscription gets: its patterns, and the set in `only`. A pattern can *capture* a segment by name, as
+ * `/device/{id}/report` does, and `only` restricts that segment to a set of values. Immutable; an update creates a new
+ * one.
+ */
 export interface SubscriptionFilter {
   readonly patterns: readonly TopicPattern[];
   readonly only: OnlyValues | undefined;

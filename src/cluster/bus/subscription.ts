@@ -5,11 +5,12 @@ import { checkNumber, checkOptionNames, checkWord } from '../../base/option-chec
 import type { BusSubscription, OnlyValues, SubscriptionStats } from './api.js';
 
 /**
- * The bus operations behind a handle. All handles of one kind share this object, because there may be a million of
- * them.
+ * The bus operations behind a handle. `Part` is the `Subscriber` or `Responder` that the handle stands for. All handles
+ * of one kind share this object, because there may be a million of them.
  */
 export interface SubscriptionOwner<Part> {
   readonly clock: Clock;
+  /** Calls `done` once every peer knows the current subscriptions of this node. The returned function stops waiting. */
   whenKnown(done: () => void): () => void;
   /** Calls `run` with the reason when the bus stops. The returned function stops listening. */
   whenStopped(run: (reason: string) => void): () => void;
