@@ -1,3 +1,8 @@
+/**
+ * Keeps one tenant, a customer who shares the cluster, from monopolizing the event loop of a node. Work is measured in
+ * *deliveries*: one message passed to one recipient, such as a rule. A *turn* is one iteration of the event loop, and a
+ * tenant's *slice* is its budget of deliveries and time in that turn.
+ */
 import { after, type CancelTimer, type Clock, setSharedTimer } from '../../base/clock.js';
 import { BoundedQueue } from '../../base/collections/bounded-queue.js';
 import type { Unlisten } from '../../base/listeners.js';
@@ -64,8 +69,9 @@ interface Outstanding {
  *
  * Each tenant gets one time slice per turn of the event loop, limited by `turnDeliveriesMax` and `tenantSliceMs`. Two
  * kinds of callers wait for it:
- * - *Senders* (`admit`, `wait`) bring new messages. They also wait, for at most `waitMsMax` at a time, while
- *   `remoteDeliveriesMax` deliveries are unacknowledged or `holdSenders` is in effect.
+ * - *Senders* (`admit`, `wait`) bring new messages: the MQTT broker, the device gateway and the console. They also
+ *   wait, for at most `waitMsMax` at a time, while `remoteDeliveriesMax` deliveries are unacknowledged or `holdSenders`
+ *   is in effect.
  * - *Work* (`run`) has been accepted already. It waits only for a slice, never for other nodes.
  *
  * At the end of a turn, `#renew` resets the slices and resumes both kinds, each in FIFO order. It is scheduled only
@@ -112,8 +118,8 @@ export class TenantTurns {
   }
 
   /**
-   * Counts deliveries that another node or a sink must acknowledge. The returned function MUST be called once, when it
-   * has done so or never will.
+   * Counts deliveries that another node, or a stream, rule or bridge, must acknowledge. The returned function MUST be
+   * called once, when it has done so or never will.
    */
   countRemote(tenant: string, deliveries: number): () => void {
     const remote = this.#add(this.#remote, tenant, deliveries);

@@ -12,8 +12,10 @@ import type { ClusterOutlet } from './cluster-outlet.js';
 const stragglersMs = 10;
 
 /**
- * Stops the intake of the application's subscriptions and responders while the node drains, and tracks their running
- * handlers. Built-in ones continue.
+ * The bus's part in a *drain*, in which a node moves its work to the others before it stops. `withdraw` stops other
+ * nodes from sending to the application's subscriptions and responders, each of which is called a *part* here. The
+ * getters then show whether their handlers are still running. The subscriptions and responders of scalebus itself
+ * continue.
  */
 export class BusDrain {
   readonly #core: BusCore;
@@ -23,8 +25,8 @@ export class BusDrain {
   #subscribers: readonly Subscriber[] = [];
   #responders: readonly Responder[] = [];
   /**
-   * For each subscription or responder that was busy at the withdrawal, the count of finished events at which its
-   * backlog from then is done.
+   * For each part that was busy at the withdrawal, the value that `countEnded` reaches when the work it had then is
+   * done.
    */
   #goals: readonly { readonly part: Subscriber | Responder; readonly count: number }[] = [];
 
@@ -107,8 +109,8 @@ export class BusDrain {
 }
 
 /**
- * Waits until the incoming lanes have delivered the events that they are holding, which a peer's response can overtake.
- * At the deadline, delivers the rest immediately.
+ * Waits until the events that have arrived from peers, but were deferred to later turns of the event loop, are
+ * delivered. A peer's response can overtake them. At the deadline, delivers the rest immediately.
  */
 export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
   const listHolding = (): readonly InLane[] =>

@@ -51,12 +51,13 @@ export interface ClusterOutletDeps {
 }
 
 /**
- * Connects a `BusCore` to the other nodes.
+ * Connects a `BusCore`, the bus of one node, to the other nodes.
  *
- * Outbound, `InterestWriter` announces this node's subscriptions in the shared `interest` table, and `PeerDirectory`
- * turns the rows of peers into routes. An event is encoded once and offered to the lanes of its route: one shared lane
- * per peer, and one more for each lossless subscription there. Inbound, lanes go to `LaneAcceptor`, and requests go
- * through the access hook to `BusRequests`.
+ * Outbound, `InterestWriter` announces this node's subscriptions as rows of the replicated `interest` table, and
+ * `PeerDirectory` turns the rows of peers into *routes*, which list the peers that subscribed to a topic. An event is
+ * encoded once, and a *copy* is offered to each lane of its route. A *lane* is an RSocket channel that carries numbered
+ * events to a peer. Each peer has one shared lane, and one more for each of its *lossless* subscriptions
+ * (`overflow: 'block'`). Inbound, lanes go to `LaneAcceptor`, and requests go through the access hook to `BusRequests`.
  *
  * The outlet accepts streams from other nodes only between `start` and `stop`. Subscriptions can be added before
  * `start`.
@@ -141,12 +142,12 @@ export class ClusterOutlet implements Outlet {
     this.#notifyCapacity();
   }
 
-  /** Withdraws this node's group memberships. See `InterestWriter.leaveGroups`. */
+  /** Withdraws this node's group memberships, so that peers no longer choose it for the events of any group. */
   leaveGroups(): void {
     this.#interest.leaveGroups();
   }
 
-  /** Withdraws one subscription or responder. See `InterestWriter.withdrawPart`. */
+  /** Permanently withdraws one subscription or responder, so that peers stop sending to it. */
   withdrawPart(part: InterestOwner, kind: InterestKind): void {
     this.#interest.withdrawPart(part, kind);
   }
@@ -165,6 +166,7 @@ export class ClusterOutlet implements Outlet {
     return this.#isRunning;
   }
 
+  /** Ends each outgoing lane with its last sequence number, so that the peers can verify that nothing is missing. */
   sayFinal(): void {
     for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sendFinal();
   }
@@ -338,6 +340,10 @@ export class ClusterOutlet implements Outlet {
     tally.count(copyOf(peer, won), this.#offer(peer, peer.shared, event, won));
   }
 
+  /**
+   * Queues one copy on a lane, and returns false if it is refused. `won` lists the groups for which this peer was
+   * chosen.
+   */
   #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
     // A peer that has never had a link has no connection to resume, so nothing is queued for it.
     if (!peer.wasLinked || lane === undefined || event === undefined) return false;

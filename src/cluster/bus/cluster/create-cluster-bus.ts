@@ -46,15 +46,15 @@ export interface ClusterBus
   /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
   leaveGroups(timeoutMs: number): Promise<void>;
   /**
-   * Withdraws the interest of this node. Resolves when every peer knows, or after `timeoutMs`. Events of this node are
-   * still delivered here.
+   * Withdraws all subscriptions and responders of this node from the other nodes, so that they stop sending. Resolves
+   * when every peer knows, or after `timeoutMs`. Events of this node are still delivered here.
    */
   withdraw(timeoutMs: number): Promise<void>;
   /** Resolves when no handler runs, no event waits, and everything sent is acknowledged, or after `drainMs`. */
   finish(drainMs: number): Promise<void>;
   /**
-   * Sends the queued events and the final sequence number of each lane, so that peers know that nothing is missing.
-   * Resolves when the peers have acknowledged, or after `timeoutMs`. Nothing can be published to other nodes
+   * Sends the queued events and the final sequence number on each channel to a peer, so that peers know that nothing is
+   * missing. Resolves when the peers have acknowledged, or after `timeoutMs`. Nothing can be published to other nodes
    * afterwards.
    */
   sayFinal(timeoutMs: number): Promise<void>;

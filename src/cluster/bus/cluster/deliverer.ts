@@ -17,6 +17,10 @@ import type { Subscriber } from '../subscriber.js';
 /**
  * Delivers events from other nodes to the subscriptions of this node. Decodes an event once, and only if it has a
  * recipient.
+ *
+ * Events arrive on *lanes*, the channels from a peer. The shared lane serves all ordinary subscriptions, and a
+ * *lossless* subscription (`overflow: 'block'`) has a dedicated one. An event lists in `won` the groups for which its
+ * publisher has chosen this node; one local member of each gets it.
  */
 export class Deliverer {
   readonly #core: BusCore;
@@ -30,8 +34,9 @@ export class Deliverer {
   }
 
   /**
-   * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns the
-   * `handledCode`, or a barrier that opens when the handlers are done.
+   * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns a
+   * `handledCode` for the publisher. If the publisher waits for the handlers (`head.confirm` is 2), it can return a
+   * barrier instead, which opens when they are done.
    */
   deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Barrier | number {
     this.#meter.received.add();
@@ -53,8 +58,8 @@ export class Deliverer {
   }
 
   /**
-   * Decodes a large value in slices, ahead of `deliver`. Returns `undefined` if it has no recipient, or the codec
-   * cannot decode in slices.
+   * Decodes a large value ahead of `deliver`, in time slices so that it does not block the event loop. Returns
+   * `undefined` if it has no recipient, or the codec cannot decode in slices.
    */
   *decodeAhead(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Sliced<DecodedValue | undefined> {
     const hasRecipient =
@@ -124,6 +129,10 @@ export class Deliverer {
     return chosen;
   }
 
+  /**
+   * Returns `undefined`, and reports the error, if the value cannot be decoded. `isPromised` means that a lossless
+   * subscription has reserved queue space for the event.
+   */
   #decode(peer: Peer, arrived: ReceivedEvent, isPromised: boolean): SharedEvent | undefined {
     const { topic, head, bytes, valueStart, valueEnd, decoded } = arrived;
     try {

@@ -27,7 +27,11 @@ export interface ForwardingDeps {
   readonly isHooked: boolean;
 }
 
-/** The fast paths for the MQTT broker, which has very many patterns and needs a confirmation for most events. */
+/**
+ * Fast paths of the bus for the MQTT broker, which subscribes on behalf of very many clients and needs a confirmation
+ * for most events. `narrow` announces its patterns to other nodes in a compact form. `publish` shares one confirmation
+ * among many events, and returns `undefined` without sending if the event needs the general `publish` of the bus.
+ */
 export class Forwarding implements BusForwarding {
   readonly audience: BusAudience;
   readonly #deps: ForwardingDeps;

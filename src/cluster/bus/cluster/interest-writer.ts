@@ -25,15 +25,17 @@ export interface InterestOwner {
 }
 
 /**
- * Announces this node's subscriptions and responders as rows of the replicated interest table, from which peers route
- * events and requests. `ClusterOutlet` calls it for each change.
+ * Announces this node's subscriptions and responders to the other nodes, so that they send only the events and requests
+ * that it needs. It writes them as rows of the *interest table*, which is replicated to all peers. `ClusterOutlet`
+ * calls it for each change.
  *
- * A subscription makes *claims* on rows, and claims are reference-counted. A change only marks rows as dirty; they are
- * written at the end of the turn. The table stays small:
+ * A *part* is a subscription or responder, and is *plain* if it belongs to no group. A *claim* is a reference from a
+ * part to a row; a row exists while it has claims. A change only marks rows as dirty, and they are written at the end
+ * of the event loop turn. The table stays small:
  * - A pattern has one row, however many subscriptions use it.
- * - The values of `only` are announced as buckets of hashes.
+ * - The values of the option `only`, which restricts one topic segment to a set, are announced as buckets of hashes.
  * - Above `exactRowsMax` topics without wildcards, these too become 1024 buckets of hashes.
- * - A lossless subscription has a row for its lane.
+ * - A *lossless* subscription (`overflow: 'block'`) has a row for its *lane*, the channel that each peer opens for it.
  *
  * Invariant: removing a subscription releases exactly the claims that it added. The switch to hashes, `leaveGroups` and
  * `withdraw` are all permanent. See docs/internals/bus.md for the row formats.
@@ -53,7 +55,10 @@ export class InterestWriter {
   readonly #plain = new Map<string, number>();
   /** Number of responders outside groups that serve only some topics of the pattern, by pattern row. */
   readonly #partial = new Map<string, number>();
-  /** Ids of the subscriptions that an event can bypass, by pattern row. An id appears once per claim. */
+  /**
+   * Ids of the subscriptions that a publisher may skip because it delivers to them directly, such as those of streams,
+   * by pattern row. An id appears once per claim.
+   */
   readonly #ids = new Map<string, readonly string[]>();
   /** The groups and their members, by pattern row. */
   readonly #groups = new Map<string, Map<string, GroupClaims>>();
@@ -98,8 +103,9 @@ export class InterestWriter {
   }
 
   /**
-   * Announces a summary of the patterns that are added to the returned set. The subscription's own patterns are
-   * announced only while the summary is incomplete.
+   * Lets a broad subscription, such as the MQTT broker's, request only the patterns that are added to the returned set.
+   * They are announced as a summary of bounded size. The subscription's own patterns are announced only while some
+   * pattern does not fit into the summary.
    */
   narrow(part: InterestOwner): RequestedPatterns {
     const summary = new PatternSummary((row, hash, by) => {

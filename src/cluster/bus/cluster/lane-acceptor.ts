@@ -26,8 +26,12 @@ export interface LaneAcceptorDeps {
 }
 
 /**
- * Accepts the lanes that peers open. Passes their events to the `Deliverer`, and reports gaps to the affected
- * subscriptions.
+ * Accepts the lanes that peers open. Passes their events to the `Deliverer`, and reports *gaps*, ranges of events that
+ * were lost on the way, to the affected subscriptions.
+ *
+ * A *lane* is an RSocket channel on which a peer sends numbered events, and its *window* tracks those numbers across
+ * reconnects. Each lane has a key. The empty key means the shared lane, which serves all ordinary subscriptions. Any
+ * other key is the `order` of a *lossless* subscription (`overflow: 'block'`), which has its own lane from each peer.
  */
 export class LaneAcceptor {
   readonly #deps: LaneAcceptorDeps;
@@ -126,6 +130,7 @@ export class LaneAcceptor {
 
 interface LostRange {
   readonly from: number;
+  /** The last lost sequence number, or `undefined` if the end of the gap is unknown. */
   readonly to: number | undefined;
 }
 

@@ -2,9 +2,12 @@ import { laneBatchMax } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
 
 /**
- * Shares the queue of one lossless subscription among the lanes of all peers. A lane gets credit for a frame only when
- * the queue has space for a full batch of events. Each lane adds space for one frame of its own, so that idle lanes
- * cannot starve the others. A quarter of the shared space is left for local events.
+ * Backpressure across nodes for one subscription with `overflow: 'block'`. Each peer sends to it on its own channel, or
+ * *lane*, and may send a *frame*, one batch of events, only when it has *credit* for it. This class shares the
+ * subscription's queue among the lanes, and grants credit for a frame only when the queue has space for a full batch.
+ *
+ * Each lane adds space for one frame of its own, so that idle lanes cannot starve the others. A quarter of the shared
+ * space is left for local events.
  */
 export class LaneFeed {
   readonly #subscriber: Subscriber;

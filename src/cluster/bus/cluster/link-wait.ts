@@ -10,9 +10,10 @@ export interface LinkWaitDeps {
 }
 
 /**
- * Calls `done` once, when every living member has a link. Interest travels over links, and a node that has just started
- * knows its members before it has links to them. It waits no longer than one second: a member without a link may be
- * unreachable. The returned function stops waiting.
+ * Calls `done` once, when this node has a link to every living member. A subscription's `ready` needs this, because
+ * subscriptions are announced over links, and a node that has just started knows its members before it has links to
+ * them. It waits no longer than one second: a member without a link may be unreachable. The returned function stops
+ * waiting.
  */
 export function whenLinked({ clock, links, membership }: LinkWaitDeps, done: () => void): Unlisten {
   if (allLinked(links, membership)) {

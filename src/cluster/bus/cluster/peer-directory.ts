@@ -21,23 +21,31 @@ export interface PeerDirectoryDeps {
   onGroups(peer: Peer, groups: readonly GroupInterest[]): void;
   /** Called when a subscription of the peer cannot be parsed, and so gets no events. */
   onMalformedRow(peer: Peer, key: string): void;
-  /** Called when a waiting source may be able to continue, because a peer, its link or its interest has changed. */
+  /**
+   * Called when a `publishFrom` that waits for capacity or subscribers may be able to continue, because a peer, its
+   * link or its interest has changed.
+   */
   onCapacity(): void;
 }
 
 /**
- * Tracks the peers of the bus, with their lanes and routes. `ClusterOutlet` feeds it the changes of links, membership
- * and the interest table.
+ * Tracks the other nodes of the bus, with their lanes and routes. `ClusterOutlet` feeds it the changes of links, of
+ * membership, and of the *interest table*, in whose rows the nodes announce their subscriptions.
  *
- * There is at most one `Peer` per node name, and a newer epoch replaces the older one. A peer lasts as long as its node
- * is a member: while the link is down, its windows and interest are retained for the next link.
+ * A *lane* is a channel that carries numbered events to a peer, and its *window* retains them until they are
+ * acknowledged. Each peer gets a shared lane, whose key is empty, and one more for each of its *lossless* subscriptions
+ * (`overflow: 'block'`).
+ *
+ * There is at most one `Peer` per node name. A restarted node has a newer *epoch*, which replaces the older one. A peer
+ * lasts as long as its node is a member: while the link is down, its windows and interest are retained for the next
+ * link.
  */
 export class PeerDirectory {
   readonly routes: Routes = new Routes();
   readonly #deps: PeerDirectoryDeps;
   readonly #peers = new Map<string, Peer>();
   #windowIds = 1;
-  /** Number of peers with `isBasic`. */
+  /** Number of peers whose release does not have all capabilities of the codec. */
   #basicPeers = 0;
 
   constructor(deps: PeerDirectoryDeps) {

@@ -8,9 +8,16 @@ import type { InLane, PeerDictionary } from '../lanes/in-lane.js';
 import type { LaneHello } from '../lanes/lane-hello.js';
 import type { OutLane } from '../lanes/out-lane.js';
 
-/** One epoch of another node, as the bus knows it: its lanes in both directions and its interest. */
+/**
+ * The state that the bus keeps for another node during one *epoch*, which is one start of that node: the lanes in both
+ * directions, and its *interest*, the subscriptions that it has announced.
+ *
+ * A *lane* is a channel that carries numbered events in one direction. Lanes are stored by key: the shared lane has the
+ * empty key, and each *lossless* subscription (`overflow: 'block'`) has a lane with a key of its own.
+ */
 export class Peer {
   readonly id: NodeId;
+  /** The topic ids and codec definitions that the peer has sent, which are needed to decode its events. */
   readonly vocabulary: PeerDictionary;
   /** The outgoing lane for all events except those for lossless subscriptions. */
   readonly shared: OutLane;
@@ -19,6 +26,7 @@ export class Peer {
   /** Lanes whose subscription has ended, but on which the peer may still report results. */
   retired: readonly OutLane[] = [];
   readonly inLanes: Map<string, InLane> = new Map();
+  /** The sequence numbers received on each incoming lane. They outlive the link, so that the next one can resume. */
   readonly windows: Map<string, ReceiveWindow> = new Map();
   /** Results of confirmed events, by lane. */
   readonly reports: Map<string, HandledReports> = new Map();
@@ -85,7 +93,10 @@ export interface OpenedWindow {
   readonly old: ReceiveWindow | undefined;
 }
 
-/** One row of a peer's interest, ready for routing. */
+/**
+ * One row of a peer's interest, ready for routing: a `pattern` with its subscriptions and groups, the `lane` of a
+ * lossless subscription, or a pattern that is restricted to a set of hashed `values`.
+ */
 export type PeerInterest =
   | { readonly kind: 'pattern'; readonly peer: Peer; readonly text: string; readonly interest: PatternInterest }
   | { readonly kind: 'lane'; readonly peer: Peer; readonly key: string; readonly interest: LaneInterest }
