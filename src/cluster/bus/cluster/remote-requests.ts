@@ -272,8 +272,12 @@ function assertFits(link: Link, what: string, bytes: number): void {
   throw new ClusterError('too-large', `${what} takes ${bytes} bytes; at most ${bytesMax} are allowed`);
 }
 
+/** Set if the responders outside groups should respond too. */
 const flagPlain = 1;
-/** Marks a probe. It is sent only to nodes whose interest row has `isUnsure`, so earlier releases never get it. */
+/**
+ * Marks a probe, which only checks whether the node serves the topic and runs no handler. It is sent only to nodes that
+ * have announced such responders (`isUnsure`), so earlier releases never get it.
+ */
 const flagProbe = 2;
 
 function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {

@@ -31,7 +31,10 @@ export interface PeerRoute extends Route, NumberedTopic {
   readonly wants: readonly PeerInterest[];
 }
 
-/** Returns the part of a route that remains when these subscriptions get the event by another path. */
+/**
+ * Returns the part of a route that remains without the subscriptions whose ids are in `bypassed`. The publisher
+ * delivers to those directly, as it does with a device report for a stream.
+ */
 export function withoutBypassed(
   route: PeerRoute,
   bypassed: readonly string[] | undefined,
@@ -56,15 +59,20 @@ export interface PeerRouteGroup extends RouteGroup {
 }
 
 /**
- * The routing table of the bus: an index of all peers' interest rows. `PeerDirectory` updates it as rows change, and
- * the outlet looks up topics in it.
+ * The routing table of the bus, which finds the peers that subscribed to a topic. Each peer announces its subscriptions
+ * as *interest rows* in a replicated table. `PeerDirectory` updates this index as rows change, and `ClusterOutlet`
+ * looks up topics in it.
+ *
+ * The resulting *route* lists peers, groups and lanes. A *lane* is a channel for events to a peer: ordinary
+ * subscriptions share one, and each *lossless* subscription (`overflow: 'block'`) has its own.
  *
  * Events and requests have one topic trie each. The route of a topic is built on first use, and cached until a row
  * changes. A route has only what follows from the rows. The state of links and lanes is read live through `PeerMember`,
  * so that changes to it do not invalidate the cache.
  *
- * The tries always contain exactly the entries of the peers' `interest` maps. Hash rows can match a topic by collision,
- * so the receiver checks each event again. Rows and patterns of a later release are ignored.
+ * The tries always contain exactly the entries of the peers' `interest` maps. Large sets of topics are announced as
+ * hashes, which can match a topic by collision, so the receiving node checks each event again. Rows and patterns of a
+ * later release are ignored.
  */
 export class Routes {
   followers: Followers | undefined;
@@ -189,6 +197,7 @@ export class Routes {
 
 type BucketKey = Extract<InterestKey, { readonly kind: 'hashed' | 'indexed' }>;
 
+/** The pattern and segment index for hashes of whole topics. The index -1 means that no single segment is hashed. */
 const wholeTopic = { text: '/**', index: -1 };
 
 /** One node's members of a group. The getters read the peer's current state, so a cached route stays valid. */
@@ -277,6 +286,7 @@ const emptyRoute: PeerRoute = {
   number: 0,
 };
 
+/** Builds the route from the rows whose patterns match. `topic` is `undefined` for a broadcast. */
 function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): PeerRoute {
   const eligible = topic !== undefined && isNoteTopic(topic) ? rows.filter(subscribesToNotes) : rows;
   const matching = topic === undefined ? eligible : eligible.filter((row) => matchesHashes(row, topic));
@@ -322,8 +332,8 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
 }
 
 /**
- * Checks whether a row may receive the notes for a history. The sender filters, because a node of an earlier release
- * would deliver them to a subscriber of all topics.
+ * Checks whether a row may receive *notes*, the commands and alarms that nodes report to a device history. The sender
+ * filters, because a node of an earlier release would deliver them to a subscriber of all topics.
  */
 function subscribesToNotes(row: PeerInterest): boolean {
   if (row.kind === 'lane') return row.interest.patterns.some((text) => namesNotes(text));

@@ -1,7 +1,11 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import type { ConfirmListener, ConfirmOutcome, EventCopy } from '../outlet.js';
 
-/** One delivery confirmation shared by many events. It accepts events until the end of the turn. */
+/**
+ * One delivery confirmation for many events that the MQTT broker forwards to other nodes, which is much cheaper than a
+ * promise and a timer per event. It accepts events until the end of the current event loop turn. A *copy* is one event
+ * for one node, and `missing` resolves when every copy has an outcome, or at the deadline.
+ */
 export class SharedConfirmation implements ConfirmListener {
   readonly level = 'delivered';
   /** The number of copies that were refused, lost, or not confirmed in time. */
@@ -29,7 +33,7 @@ export class SharedConfirmation implements ConfirmListener {
     return !this.#isClosed && this.#copies < copiesMax;
   }
 
-  /** Adds an event with `copies` copies, of which the lanes accepted `accepted`. */
+  /** Adds an event for `copies` nodes, of whose send queues `accepted` have taken it. */
   count(copies: number, accepted: number): void {
     this.#copies += copies;
     this.#settled += copies - accepted;

@@ -1,12 +1,14 @@
 import { ByteWriter, retainedBytesMax } from '../../../base/bytes.js';
 
 /**
- * A slab allocator for encoded events that wait for their acknowledgement. Many events share one reference-counted
- * chunk, because a separate allocation per event costs more than encoding it. Written bytes never change while their
- * chunk is held.
+ * A slab allocator for encoded events that wait for another node's acknowledgement. `EventEncoder` writes into it, and
+ * each *lane* (the send queue for a peer) that takes an event adds a *hold*, or reference, to its chunk. Many events
+ * share one chunk, because a separate allocation per event costs more than encoding it. Written bytes never change
+ * while their chunk is held.
  *
- * One unacknowledged event retains its whole chunk, so chunks are small and lanes count whole chunks. The chunk size
- * adapts to the size of the events, so that several fit and a chunk rarely has to grow, which copies it.
+ * One unacknowledged event retains its whole chunk, so chunks are small and lanes count whole chunks against their
+ * limits. The chunk size adapts to the size of the events, so that several fit and a chunk rarely has to grow, which
+ * copies it.
  */
 export class BodySlab {
   readonly #free = new FreeChunks();

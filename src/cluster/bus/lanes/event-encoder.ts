@@ -11,16 +11,22 @@ import { noHeaders } from '../event.js';
 import type { OutEvent } from './out-event.js';
 import type { Outgoing } from '../outlet.js';
 
-/** Caches the wire number of a topic in its route, so that it is not looked up for each event. */
+/**
+ * Caches the number that replaces a topic string between nodes. It is stored in the topic's route, so that it is not
+ * looked up for each event.
+ */
 export interface NumberedTopic {
   /** The topic's number, or 0 if it has none yet. */
   number: number;
 }
 
 /**
- * Encodes events as wire records. An event is encoded once for all lanes, directly into the memory where it waits for
- * its acknowledgement. If some peers run an older release, a second, simpler form is encoded for them. The caller holds
- * the memory of each event until it calls `releaseEncoded`.
+ * Encodes the events that this node sends to other nodes. An event is encoded once for all *lanes*, the channels to its
+ * peers, directly into the reference-counted memory where it waits for its acknowledgement. The caller has a reference
+ * to that memory until it calls `releaseEncoded`.
+ *
+ * With `withBasic`, a second, *basic* form is encoded without the optional capabilities of the codec, for peers that
+ * run an older release.
  */
 export class EventEncoder {
   readonly #values: LaneEncoder;
@@ -56,6 +62,10 @@ export class EventEncoder {
     return this.#finish(open, event);
   }
 
+  /**
+   * Encodes an event with its options. On the wire, the confirmation level is 0 for none or `written`, 1 for
+   * `delivered` and 2 for `handled`. The topic id 0 means that the topic is sent as a string.
+   */
   #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
     const { topic, broadcast, key, ttlMs, confirm } = message;
     const topicId = broadcast ? 0 : this.#numbers.number(topic);

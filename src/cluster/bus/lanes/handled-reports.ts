@@ -1,5 +1,8 @@
 /**
- * The results of confirmed events in one window. The current lane sends each result. After a reconnect the new lane
+ * Remembers how this node's handlers have ended for the events of one incoming *lane*, the channel on which a peer
+ * sends numbered events. The publisher may be waiting for these results in `publishConfirmed`.
+ *
+ * This object outlives the lane's connection. The current lane sends each result, and after a reconnect the new lane
  * sends the latest results again, because nobody knows which of them arrived.
  */
 export class HandledReports {
@@ -12,7 +15,10 @@ export class HandledReports {
   #send: ReportSender | undefined;
   #waiting: (() => void)[] = [];
 
-  /** Sets the lane that sends results. Returns the results that it should send again, oldest first. */
+  /**
+   * Sets the lane that sends results. Returns the results that it should send again, oldest first, each as
+   * `[sequence number, code]`.
+   */
   attach(send: ReportSender): readonly (readonly [number, number])[] {
     this.#send = send;
     return this.#numbers.map((_, index) => {
@@ -51,7 +57,7 @@ export class HandledReports {
   }
 }
 
-/** Sends one result to the peer; see `handledCode`. */
+/** Sends one result to the peer: the event's sequence number and a `handledCode`, such as done or failed. */
 export type ReportSender = (number: number, code: number) => void;
 
 /**

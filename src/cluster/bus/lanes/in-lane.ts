@@ -86,12 +86,16 @@ export interface InLaneHost {
 }
 
 /**
- * Receives the events of one lane (an RSocket channel from one peer) on one connection, delivers them, and sends back
- * acknowledgements and handler results. `LaneAcceptor` creates one for each channel that a peer opens. The
- * `ReceiveWindow` and the `HandledReports` outlive it, so the next connection resumes where this one stopped.
+ * Receives the events of one *lane* on one connection, delivers them, and sends back acknowledgements and handler
+ * results. A lane is an RSocket channel on which one peer sends numbered events. Each item of it is a *frame*, which
+ * consists of *records* such as events and topic definitions.
+ *
+ * `LaneAcceptor` creates an `InLane` for each channel that a peer opens. The `ReceiveWindow`, which tracks the sequence
+ * numbers, and the `HandledReports` outlive it, so the next connection resumes where this one stopped.
  *
  * A frame is normally processed synchronously. It is deferred to later turns of the event loop if it is large, if this
- * turn's budget of group deliveries is spent, or if an earlier frame is still deferred.
+ * turn's budget of group deliveries is spent, or if an earlier frame is still deferred. A *group delivery* is one event
+ * for one of the groups for which the publisher chose this node (`won`).
  *
  * Invariants:
  * - Events are delivered in order, and none is acknowledged before it is delivered.
@@ -365,6 +369,10 @@ export class InLane {
     return { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
   }
 
+  /**
+   * Numbers and delivers the next event, which is `undefined` if it could not be read. With `head.confirm` 1 it is
+   * acknowledged without delay, and with 2 the result of its handlers is reported too.
+   */
   #handleEvent(event: ReceivedEvent | undefined): void {
     const number = this.window.event();
     if (number === undefined) return;
@@ -495,6 +503,10 @@ export class InLane {
 }
 
 export interface InLaneSetup {
+  /**
+   * Empty for the lane that ordinary subscriptions share, otherwise the key of the `block` subscription that owns the
+   * lane.
+   */
   readonly key: string;
   readonly window: ReceiveWindow;
   readonly reports: HandledReports;

@@ -3,8 +3,12 @@ import type { ConfirmOutcome, ConfirmListener, EventCopy } from '../outlet.js';
 import { PendingConfirms } from './pending-confirms.js';
 
 /**
- * The pending confirmations of one outgoing lane, by level. Each is settled exactly once, or dropped when its publisher
- * stops waiting. Sequence numbers only grow, so each level stays sorted.
+ * Matches the responses of a peer to the `publishConfirmed` calls that wait for them, for one outgoing *lane*: the
+ * channel on which this node sends numbered events to that peer. A confirmation waits for one of three levels:
+ * `written` to the operating system, `delivered` to the peer, or `handled` by its handlers.
+ *
+ * Each is settled exactly once, or dropped when its publisher stops waiting. Sequence numbers only grow, so each level
+ * stays sorted. They restart only when the lane begins a new *window*, its buffer of unacknowledged events.
  */
 export class LaneConfirms {
   readonly #node: string;
@@ -30,7 +34,10 @@ export class LaneConfirms {
     return this.size >= confirmsMax;
   }
 
-  /** Registers the confirmation of an event that was accepted with sequence number `number`. */
+  /**
+   * Registers the confirmation of an event that was accepted with sequence number `number`. `won` lists the groups for
+   * which the peer was chosen.
+   */
   add(number: number, confirming: ConfirmListener, won: readonly string[] | undefined): void {
     const pending = this.#levelOf(confirming);
     const entry = { number, copy: this.#recipientOf(won), confirming };
@@ -61,8 +68,8 @@ export class LaneConfirms {
   }
 
   /**
-   * Handles the peer's result for one event. Returns true if a group lost the event and no confirmation reports that,
-   * so the caller must.
+   * Handles the peer's result for one event, a `handledCode`. Returns true if the caller must report that a group has
+   * lost the event, because no confirmation is waiting that would report it.
    */
   handled(number: number, code: number): boolean {
     // A refusal fails a confirmation of any level. It arrives before the acknowledgement that would confirm it.

@@ -6,8 +6,13 @@ import type { Stream } from '../../link/api.js';
 import { type OutEvent, writeWonHead } from './out-event.js';
 
 /**
- * Encodes the unsent events of a lane into frames. Tracks which topics and codec definitions were already sent on the
- * current connection.
+ * Builds the frames of one outgoing *lane*, the RSocket channel on which this node sends events to a peer. A *frame* is
+ * one item of the channel, and consists of *records*; bus-frame.ts has the format. The events come from the lane's send
+ * window, already encoded.
+ *
+ * Events carry no sequence numbers: a `base` record gives the number of the next one. They refer to topics by id and to
+ * *definitions* of the codec, such as object shapes, so this class also sends each of those once per connection, before
+ * its first use.
  */
 export class LaneFrames {
   readonly #window: SendWindow<OutEvent>;

@@ -1,10 +1,20 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { wireVersionMin } from '../../../base/limits.js';
 
-/** The first message on a lane, from its sender. */
+/**
+ * The first message on a *lane*, the RSocket channel on which one node sends numbered events to another. The sender
+ * says which lane this is, so that the receiving node can resume it after a reconnect.
+ */
 export interface LaneHello {
-  /** Empty for the shared lane, otherwise the key of the subscription. */
+  /**
+   * Empty for the lane that ordinary subscriptions share, otherwise the key of the `block` subscription that owns the
+   * lane.
+   */
   readonly key: string;
+  /**
+   * Identifies the sender's *window*, its buffer of unacknowledged events. The id changes whenever sequence numbers
+   * restart.
+   */
   readonly windowId: number;
   /** True if the sender has already sent events of this window on an earlier connection. */
   readonly hasSent: boolean;

@@ -22,18 +22,26 @@ interface LoadedEvent {
 }
 
 /**
- * Charges the unacknowledged multi-group events of a lane to their tenants, for fair scheduling. It never delays an
- * event, because the window would then fill sooner and drop part of a burst.
+ * Keeps one tenant from flooding a *lane*, the channel that carries the events of all tenants to a peer. Each rule is a
+ * group, so an event for many groups causes much work on the peer. Until the peer acknowledges such an event, it is
+ * charged to its tenant in `TenantTurns`, which pauses the tenant's senders when too much is outstanding.
+ *
+ * This class never delays an event itself, because the lane's send buffer would then fill sooner and drop part of a
+ * burst.
  */
 export class LaneLoad {
   readonly #clock: Clock;
-  /** Charged events in sequence order. The lane's window is what bounds this queue in practice. */
+  /** Charged events in sequence order. In practice, the lane's limit on unacknowledged events bounds this queue. */
   readonly #events = new BoundedQueue<LoadedEvent>(2 ** 30);
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
+  /**
+   * Charges the event with sequence number `number`, for which the peer was chosen in `groups` groups. Ignores it
+   * unless it belongs to a tenant and has at least two groups.
+   */
   add(number: number, topic: string, groups: number, link: Link | undefined): void {
     const tenant = groups < 2 ? undefined : findBusTenant(topic);
     if (tenant === undefined) return;

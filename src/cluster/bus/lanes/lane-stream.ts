@@ -9,21 +9,23 @@ export interface LaneStreamOwner {
   onRecord(kind: number, reader: ByteReader): boolean;
   onMalformed(): void;
   onCredit(): void;
-  /** The peer has received everything up to the `final` record. */
+  /** The peer has received everything up to the `final` record, with which the lane ends gracefully. */
   onFinished(): void;
   /** The channel ended early. `failure` is set if the link or the peer ended it with an error. */
   onLost(failure?: StreamFault): void;
 }
 
 /**
- * The RSocket channel of an outgoing lane on one connection. After an interruption the lane calls `release` and creates
- * a new one, so that late callbacks of the old channel do not reach it.
+ * The RSocket channel of an outgoing *lane* on one connection. The lane (`OutLane`) sends this node's events to one
+ * peer, and outlives connections. This class opens the channel, and passes the peer's responses, such as
+ * acknowledgements, to the lane record by record. After an interruption the lane calls `release` and creates a new one,
+ * so that late callbacks of the old channel do not reach it.
  */
 export class LaneStream implements StreamSink, RecordEffects {
   readonly wireVersion: number;
   /** The open channel; `undefined` if the link refused it. */
   readonly channel: Stream | undefined;
-  /** True once the peer's `resume` record has arrived, so that events may be sent. */
+  /** True once the peer's `resume` record has said which events it already has, so that events may be sent. */
   isReady = false;
   isFinalSent = false;
   #owner: LaneStreamOwner | undefined;

@@ -5,7 +5,8 @@ import type { ConfirmListener, Outgoing } from '../outlet.js';
 import type { BodyChunk } from './body-slab.js';
 
 /**
- * An encoded event queued on one lane. Its record is `bytes` from `start` to `end`, and all lanes share these bytes.
+ * An encoded event that is queued on one *lane*, the channel that carries events to a peer. Its encoded form, the
+ * *record*, is `bytes` from `start` to `end`. An event is encoded only once, so all lanes share these bytes.
  */
 export interface OutEvent {
   /** The reference-counted memory behind `bytes`. It may be reused once nobody holds it. */
@@ -20,7 +21,10 @@ export interface OutEvent {
   readonly topic: string;
   /** Id of the topic, or 0 if the body contains the topic as a string. */
   readonly topicId: number;
-  /** The encoder whose definitions the value needs. */
+  /**
+   * The encoder of the value. Its *definitions*, such as object shapes, must reach the peer before a value that uses
+   * them.
+   */
   readonly encoder: LaneEncoder;
   /** Number of the encoder's definitions that the peer must have to decode the value. */
   readonly definitions: number;
