@@ -50,8 +50,10 @@ export interface OutLaneOptions {
 type LanePhase = 'open' | 'closing' | 'finished' | 'retired';
 
 /**
- * Sends events to one peer over an RSocket channel. The bus has one shared lane to each peer, and one for each of the
- * peer's `block` subscriptions. Events accepted in one turn of the event loop are batched into frames at its end.
+ * The sending end of a *lane*, which carries numbered events to one peer over an RSocket channel. The bus has one
+ * shared lane to each peer, and one for each of the peer's subscriptions with `overflow: 'block'`. Events accepted in
+ * one turn of the event loop are batched into frames at its end. The lane's *window* assigns their sequence numbers,
+ * and retains them until the peer acknowledges them.
  *
  * The lane outlives connections. `attach` opens a channel on the new link, the peer responds with the last sequence
  * number it received (`resume`), and the lane resends from there. If the peer no longer knows the window, the lane
@@ -73,6 +75,7 @@ export class OutLane implements LaneStreamOwner {
   readonly #window: SendWindow<OutEvent>;
   readonly #frames: LaneFrames;
   readonly #confirms: LaneConfirms;
+  /** Charges unacknowledged events to their tenants, for fair scheduling. */
   readonly #load: LaneLoad;
   readonly #written: WrittenWatch;
   readonly #stuck = new StuckWatch();
@@ -119,8 +122,8 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * False while unsent events fill half of the window, so that a lossless source should pause. `onCapacity` signals
-   * when to continue.
+   * False while unsent events fill half of the window, so that `publishFrom` should pause. `onCapacity` signals when to
+   * continue.
    */
   get hasCapacity(): boolean {
     const capacity = this.#window.unsentCount < this.#options.window.eventsMax / 2;
@@ -298,8 +301,8 @@ export class OutLane implements LaneStreamOwner {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
     this.#frames.resetDictionary();
-    // Release the charge of all sent events now. Some may have been evicted, and those are acknowledged only with a
-    // later event.
+    // Release the tenants' charges for all sent events now. Some may have been evicted, and those are acknowledged only
+    // with a later event.
     this.#load.settle(this.#window.sent);
     if (known) {
       const unknown = this.#window.resume(received);
@@ -320,7 +323,10 @@ export class OutLane implements LaneStreamOwner {
     this.#flushLater();
   }
 
-  /** Discards the sent but unacknowledged events of a stuck lane, and reports them as unknown. */
+  /**
+   * Discards the sent but unacknowledged events when the peer keeps aborting the channel at the same event, and reports
+   * them as unknown.
+   */
   #discardSent(): void {
     const range = this.#window.discardSent();
     this.#confirms.lost(this.#window.sent);

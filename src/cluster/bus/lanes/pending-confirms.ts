@@ -9,9 +9,11 @@ export interface PendingConfirm {
 }
 
 /**
- * The pending confirmations of one level, sorted by sequence number. Uses one long-lived array instead of a `Map`: a
- * `Map` replaces its tables as it grows, and the old tables keep dead entries alive through several garbage
- * collections, which costs a third of the publisher's time.
+ * The events sent to one peer for which a publisher still awaits a confirmation, sorted by sequence number.
+ * `LaneConfirms` has one such list for each level: `written`, `delivered` and `handled`.
+ *
+ * It uses one long-lived array instead of a `Map`. A `Map` replaces its tables as it grows, and the old tables keep
+ * dead entries alive through several garbage collections, which costs a third of the publisher's time.
  */
 export class PendingConfirms {
   readonly #items: PendingConfirm[] = [];

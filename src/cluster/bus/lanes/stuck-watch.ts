@@ -1,9 +1,10 @@
 import type { StreamFault } from '../../link/api.js';
 
 /**
- * Detects a lane that makes no progress: the peer aborted two channels in a row at the same sequence number, with
- * events in flight. The lane then discards those events, so that one event that the peer never accepts cannot block the
- * others forever.
+ * Detects a lane that makes no progress. A *lane* sends numbered events to a peer over an RSocket channel, and after a
+ * failure resends the unacknowledged ones on a new channel. It is *stuck* if the peer aborted two channels in a row at
+ * the same sequence number, with events in flight. The lane then discards those events, so that one event that the peer
+ * never accepts cannot block the others forever.
  */
 export class StuckWatch {
   /** Channels that the peer has aborted without progress in between. */

@@ -3,9 +3,10 @@ import type { Link } from '../../link/api.js';
 import type { LaneConfirms } from './lane-confirms.js';
 
 /**
- * Settles confirmations of level `written`. An event counts as written once the link's send buffer is seen empty after
- * the event was passed to it, normally at the end of the turn. While the operating system accepts no data, the buffer
- * is polled every millisecond.
+ * Settles the `publishConfirmed` calls with the level `written`, which wait until the operating system has accepted the
+ * event for one peer. An event counts as written once the link's send buffer is seen empty after the event was passed
+ * to it, normally at the end of the event loop turn. While the operating system accepts no data, the buffer is polled
+ * every millisecond.
  */
 export class WrittenWatch {
   readonly #clock: Clock;

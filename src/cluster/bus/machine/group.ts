@@ -1,3 +1,8 @@
+/**
+ * The strategies by which a group chooses a member. A *group* is a set of bus subscriptions or responders, on any
+ * nodes, of which only one gets each event or request. The same function is used twice: first to choose a node, and
+ * then to choose among the members on that node.
+ */
 import { findRendezvous } from '../../../base/rendezvous.js';
 import type { Random } from '../../../base/random.js';
 import type { CurrentGroupStrategy, GroupStrategy } from '../api.js';
@@ -26,8 +31,9 @@ export interface Candidate {
 }
 
 /**
- * Chooses the member of a group that gets an event. Returns its index, or -1 without candidates. `oldest` and `by-key`
- * always choose the same candidate; the other strategies avoid full candidates as long as one has capacity.
+ * Chooses the member of a group that gets an event. Returns its index, or -1 without candidates. `key` matters only for
+ * `by-key`, which maps equal keys to the same candidate. That strategy and `oldest` ignore the load; the others avoid
+ * full candidates as long as one has capacity.
  */
 export function chooseCandidate(
   strategy: CurrentGroupStrategy,

@@ -1,3 +1,11 @@
+/**
+ * The keys and values of the *interest table*. Each node announces its subscriptions and responders in this replicated
+ * table, so that publishers send it only the events and requests that it needs. `InterestWriter` writes the rows, and
+ * `Routes` reads those of the peers.
+ *
+ * A *lane* is a channel on which a peer sends events. Ordinary subscriptions share one, and a subscription with
+ * `overflow: 'block'` has its own.
+ */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { topicAlternativesMax, topicLengthMax } from '../../../base/limits.js';
 import { type CurrentGroupStrategy, groupStrategies } from '../api.js';
@@ -59,7 +67,10 @@ export interface PatternInterest {
    * is served.
    */
   readonly isUnsure?: boolean;
-  /** The ids of these subscriptions, if a publisher can bypass every one of them. At most `rowIdsMax`. */
+  /**
+   * The ids of these subscriptions, if all of them can also get events directly from a publisher, as streams do with
+   * device reports. Such a publisher then sends no bus event to this node. At most `rowIdsMax`.
+   */
   readonly ids?: readonly string[] | undefined;
   readonly groups: readonly GroupInterest[];
 }

@@ -7,9 +7,13 @@ import { bucketOf, type InterestKey, interestKeyToString } from './interest-row.
 export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 | -1) => void;
 
 /**
- * Summarizes a very large set of patterns in a bounded number of interest rows. Exact topics become hashes. Wildcard
- * patterns that differ in one segment become one pattern plus the hashes of that segment. The patterns MUST be in
- * normal form, without captures.
+ * Summarizes a very large set of topic patterns, such as the filters of all MQTT clients of a node, in a bounded number
+ * of *interest rows*: the replicated table rows in which a node announces to its peers which events it needs.
+ * `InterestWriter` writes the rows that `onChange` reports.
+ *
+ * Exact topics become hashes. Wildcard patterns that differ in one segment become one pattern plus the hashes of that
+ * segment, such as the device id in patterns that each select the topics of one device. The patterns MUST be in normal
+ * form, without captures.
  */
 export class PatternSummary {
   readonly #onChange: SummaryChange;

@@ -1,3 +1,8 @@
+/**
+ * Path compression for `TopicTrie`, the index that finds the subscriptions of a topic. The segments of a pattern after
+ * its last branch, its *tail*, get no trie nodes and are compared directly. For example, in many patterns of the form
+ * `/device/ID/report/**`, the tail after each id is `report/**`.
+ */
 import type { TopicScan } from './topic-scan.js';
 
 /** The suffix of a pattern after its last branch in the trie. Patterns with equal suffixes share one object. */

@@ -1,9 +1,14 @@
 /**
- * The receiving end of one lane. It tracks sequence numbers to drop duplicates and detect gaps. An acknowledgement is
- * due after `ackEventsMax` events, or `ackDelayMs` after the first unacknowledged one.
+ * The receiving end of one *lane*, the channel on which a peer sends numbered events to this node. After a reconnect
+ * the peer may resend events or skip some, so this class tracks the sequence numbers to drop duplicates and detect
+ * gaps. `InLane` feeds it, and sends an acknowledgement after `ackEventsMax` events, or `ackDelayMs` after the first
+ * unacknowledged one.
  */
 export class ReceiveWindow {
-  /** Identifies the sender's window. A different id means that the sender started a new one. */
+  /**
+   * Identifies the sender's *window*, its buffer of unacknowledged events. A different id means that the sender started
+   * a new one, with new sequence numbers.
+   */
   readonly windowId: number;
   /**
    * True if the sender had sent events in this window before this object existed. Those events are unknown here and

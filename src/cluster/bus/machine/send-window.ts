@@ -1,10 +1,12 @@
 /**
- * The sending end of one lane. It assigns sequence numbers to events, retains them until the peer acknowledges them,
- * and knows after a reconnect which ones to resend. The numbers belong to the window, not to a connection.
+ * The send buffer of one *lane*, the channel on which this node sends events to a peer. It assigns sequence numbers to
+ * events, retains them until the peer acknowledges them, and knows after a reconnect which ones to resend. The numbers
+ * belong to the window, not to a connection. `OutLane` does the I/O.
  *
  * `eventsMax` and `bytesMax` limit sent and unsent events together. At the limit, the oldest sent events are evicted
- * first and can no longer be resent. If all events are unsent, the new event is dropped. It still consumes a number, so
- * that the receiver notices the gap. Every loss is reported once.
+ * first and can no longer be resent. If the connection is then lost, their delivery is *unknown*: they may or may not
+ * have arrived. If all events are unsent, the new event is dropped. It still consumes a number, so that the receiver
+ * notices the gap. Every loss is reported once.
  */
 export class SendWindow<T> {
   readonly #limits: SendWindowLimits;

@@ -1,3 +1,8 @@
+/**
+ * The nodes of the trie in which `TopicTrie` stores wildcard patterns, and the walk that matches a topic against them.
+ * Each edge is one segment: a literal, `*` for any one segment, or `**` for any number of them. A *value* is what the
+ * caller stores under a pattern, such as a subscription.
+ */
 import { SegmentTable } from './segment-table.js';
 import type { PatternTail } from './pattern-tail.js';
 import { matchesTail } from './pattern-tail.js';

@@ -2,8 +2,9 @@ import { mixHash } from '../../../base/hash.js';
 import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 
 /**
- * Validates a topic, finds its segments and hashes it, in one pass and without allocating strings. A one-off topic
- * costs little more than this pass. One object is reused for all topics.
+ * Prepares a topic for matching in `TopicTrie`. It validates the topic, finds its segments and hashes it, in one pass
+ * and without allocating strings. A topic that is not in the trie's cache therefore costs little more than this pass.
+ * One object is reused for all topics.
  */
 export class TopicScan {
   /** The topic as the caller wrote it. */
@@ -47,7 +48,7 @@ export class TopicScan {
     return true;
   }
 
-  /** The topic in normal form. */
+  /** The topic in normal form, with a leading slash and no trailing one. */
   get normal(): string {
     const { text } = this;
     const end = this.#ends[this.count - 1] ?? 0;
