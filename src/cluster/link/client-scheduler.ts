@@ -16,8 +16,9 @@ export const clientFramesPerTurn = 256;
 const clientMsPerTurn = 10;
 
 /**
- * Limits the work of all RSocket clients and edges per turn of the event loop. Work beyond the budget is scheduled
- * round-robin among logins, and among the links of each login.
+ * Keeps busy clients from blocking the event loop of a node. All RSocket clients and edges (nodes in another place that
+ * connect with an account) share one budget of frames and time per *turn*, one iteration of the event loop. Work beyond
+ * the budget runs in later turns, round-robin among logins, and among the links of each login.
  */
 export class ClientScheduler {
   readonly #clock: Clock;

@@ -8,14 +8,18 @@ import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type 
 import type { LinkHub } from './link-hub.js';
 import type { RsocketLink } from './rsocket-link.js';
 
-/** How one dial ended. On `'welcome'` the link is not up yet: the owner decides what to do with it. */
+/**
+ * How one dial ended. `'welcome'` means that the handshake has succeeded. The link is not up yet: the owner decides
+ * what to do with it.
+ */
 export type DialOutcome =
   | { readonly kind: 'welcome'; readonly link: RsocketLink; readonly peer: LinkPeer }
   | { readonly kind: 'unreachable'; readonly fault: DialFailure; readonly tlsReason?: string | undefined }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
 /**
- * One connection attempt: connects, runs the handshake, and reports the outcome once, never synchronously from `start`.
+ * One attempt to open a *link*, an authenticated RSocket connection to another node. It connects, runs the handshake
+ * (the *hello*), and reports the outcome once, never synchronously from `start`. Retries are up to the caller.
  */
 export class Dial {
   readonly #deps: DialDeps;
@@ -87,6 +91,7 @@ export class Dial {
 }
 
 export interface DialDeps {
+  /** Creates and tracks all connections of this process. */
   readonly hub: LinkHub;
   readonly clock: Clock;
   readonly connections: Pick<Connections, 'dial' | 'tls'>;

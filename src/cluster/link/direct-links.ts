@@ -9,12 +9,14 @@ const dialTimeoutMs = 2000;
 const namesMax = 256;
 
 /**
- * Dials private links by address. Each belongs to its caller alone: gossip neither opens nor closes it, and no other
- * module sees it. It takes the same route as the regular link to the member at that address, so through a relay if that
- * link does.
+ * Opens additional connections to nodes by address, as the embedded registry needs them, besides the one regular link
+ * that each pair of members shares. Each belongs to its caller alone: gossip neither opens nor closes it, and no other
+ * module sees it. It takes the same route as the regular link to the member at that address. If that link is *relayed*
+ * through a third member, because the two cannot reach each other, so is this one.
  */
 export class DirectLinks {
   readonly #deps: DialDeps;
+  /** Returns the link to the member that relays for the named one, or `undefined` if the route is direct. */
   readonly #findRelay: (name: string) => Link | undefined;
   /** The cancel function of each dial in progress, mapped to the name of the member it dials. */
   readonly #dials = new Map<() => void, string | undefined>();

@@ -7,8 +7,9 @@ import type { LinkHub } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 
 /**
- * Sends one request to a node and receives its response: over the link if there is one, otherwise over a short-lived
- * connection.
+ * Implements `Links.exchange`, which sends one request to a node and receives its response, even if there is no link to
+ * that node yet. Gossip and the clock check call it. It uses the *link*, the regular connection between the two nodes,
+ * if there is one, and otherwise a short-lived connection. `done` gets `undefined` after any failure or the timeout.
  */
 export class Exchanger {
   readonly #hub: LinkHub;

@@ -9,8 +9,10 @@ import { compositeMime, linkMime } from './stream-kinds.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
 /**
- * Accepts or rejects the SETUP frame of a connection. Nodes and guests continue with the handshake, and other RSocket
- * clients must log in.
+ * Accepts or rejects the SETUP frame, the first frame of an incoming RSocket connection. Nodes and *guests* (scalebus
+ * programs that are not members, such as the command line) are recognized by their MIME type, and authenticate later in
+ * the scalebus handshake. Any other RSocket client is *foreign*. It must log in with its SETUP frame, through the
+ * option `logIn` or `authenticate`, and its link then has the role `stock`.
  */
 export class ForeignSetup {
   readonly #options: LinkOptions;
@@ -27,6 +29,7 @@ export class ForeignSetup {
     this.#owner = owner;
   }
 
+  /** Returns `'wait'` while a login is being checked. The SETUP is then accepted or refused later, through the link. */
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
     if (setup.metadataMime === linkMime) return 'accept';
     const { authenticate, logIn } = this.#options;

@@ -19,8 +19,9 @@ const bytesPerStep = 4096;
 const bytesPerFrame = 2048;
 
 /**
- * Feeds the bytes of an accepted connection to its link a few frames at a time, because one socket read can contain
- * 10,000 calls.
+ * Feeds the bytes of an accepted connection to its link a few RSocket frames at a time, because one socket read can
+ * contain 10,000 calls, which would block the event loop. After a client has logged in, the `ClientScheduler` decides
+ * when each further step runs, and the socket is paused while bytes wait.
  */
 export class FrameIntake implements ClientWork {
   readonly #scheduler: ClientScheduler;

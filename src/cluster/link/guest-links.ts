@@ -32,7 +32,10 @@ export interface GuestLinksDeps {
   readonly metrics: Metrics;
 }
 
-/** Implements `Links` for a process that is not a member. It dials nodes and accepts no connections. */
+/**
+ * Implements `Links`, the connections to nodes, for a *guest*: a process that connects to a cluster without becoming a
+ * member, such as the command line or an edge. It dials nodes and accepts no connections.
+ */
 export class GuestLinks implements Links {
   readonly self: NodeId;
   readonly direct: DirectLinks;
@@ -116,7 +119,7 @@ export class GuestLinks implements Links {
     return link;
   }
 
-  /** Closes every link. Idempotent. */
+  /** Closes every link, after waiting up to `drainMs` for open calls and bus streams. Idempotent. */
   async stop(drainMs = 0): Promise<void> {
     this.#isStopped = true;
     for (const stop of this.#dials) stop();

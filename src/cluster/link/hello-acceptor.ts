@@ -31,6 +31,7 @@ export interface AuthenticatedHello {
 }
 
 export interface HelloAcceptorDeps extends HelloDeps {
+  /** Throttles addresses and accounts that have sent too many wrong keys. */
   readonly guesses: GuessLimit;
   readonly faults: LinkErrorLog;
   /** The address that the connection comes from. */
@@ -38,8 +39,12 @@ export interface HelloAcceptorDeps extends HelloDeps {
 }
 
 /**
- * The acceptor's side of the handshake, for one connection. It responds to the hello with a challenge, verifies the
- * dialer's proof, and passes the result to `onAuthenticated`. See `hello-message.ts` for the messages.
+ * The acceptor's side of the handshake that authenticates a new connection from a node or a *guest*, a program that is
+ * not a member. The dialer introduces itself with a *hello*, and this side responds with a *challenge*. The dialer then
+ * sends a *proof*: an HMAC of both messages under the cluster key, or under its account's key.
+ *
+ * A valid proof goes to `onAuthenticated`, whose caller decides whether the connection becomes a link. A proof of the
+ * kind `question` only requests this side's proof, and no link. See `hello-message.ts` for the formats.
  */
 export class HelloAcceptor {
   readonly #deps: HelloAcceptorDeps;

@@ -40,8 +40,15 @@ export interface Introduction {
 
 /** The purpose and the expected peer of a dialed connection. */
 export interface HelloIntent {
+  /**
+   * `link` for the regular connection between the two sides, and `exchange` for an additional one that does not replace
+   * it.
+   */
   readonly purpose: 'link' | 'exchange';
-  /** True if this connection should replace an existing link regardless of the tie-break. */
+  /**
+   * True if this connection should replace an existing link, regardless of the tie-break by name that decides between
+   * two connections of one pair.
+   */
   readonly insists: boolean;
   /** The name that the other node must have; empty accepts any. */
   readonly wanted: string;
@@ -81,11 +88,13 @@ export type HelloOutcome =
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
 /**
- * The dialer's side of the handshake, which `Dial` runs on a new connection. See `hello-message.ts` for the messages.
+ * The dialer's side of the handshake that authenticates a new connection to a node. `Dial` runs it. See
+ * `hello-message.ts` for the messages.
  *
- * It sends the hello and checks the acceptor's challenge: certificate, cluster, name, wire version and epoch. It then
- * sends its proof of the key, and verifies the acceptor's proof in the welcome. An acceptor of an older release sends
- * its proof with the challenge instead.
+ * It introduces itself with the *hello*, and checks the acceptor's response, the *challenge*: certificate, cluster,
+ * name, wire version and epoch. An *epoch* is a number that is higher each time a node of the same name starts. The
+ * dialer then sends its *proof*, an HMAC of both messages under its key, and verifies the acceptor's proof in the
+ * *welcome*. An acceptor of an older release sends its proof with the challenge instead.
  *
  * `done` is called once, and reports a welcome only after both sides have proved their key. The caller enforces the
  * timeout, and closes the link after a refusal.
@@ -159,7 +168,10 @@ export class HelloDialer {
     }
   }
 
-  /** Calls `next` when both sides have proved their key. */
+  /**
+   * Calls `next` when both sides have proved their key. The kind `question` requests only the acceptor's proof, and no
+   * link.
+   */
   #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, transcript: Transcript, next: () => void): void {
     const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', transcript);
     this.#sendRequest(withProof(encodeProof(kind), proof), (welcome) => {

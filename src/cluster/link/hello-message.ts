@@ -22,7 +22,9 @@ import type { Secrets } from '../../base/secrets.js';
 /** A node's description of itself in a hello or a challenge. */
 export interface HelloMessage {
   readonly name: string;
+  /** A number that is higher each time a node of this name starts. */
   readonly epoch: number;
+  /** `peer` is a member of the cluster, and `guest` a program that connects without being one. */
   readonly role: 'peer' | 'guest';
   /** `exchange`: a short-lived connection that does not become the link. */
   readonly purpose: 'link' | 'exchange';
@@ -32,8 +34,8 @@ export interface HelloMessage {
   readonly capabilities: readonly string[];
   readonly nonce: Uint8Array;
   /**
-   * True if the connection should win the tie-break, for example because the sender has no link although its last hello
-   * was refused as a duplicate.
+   * True if this connection should replace an existing link between the two nodes, which their names would otherwise
+   * decide. For example, the sender has no link although its last hello was refused as a duplicate.
    */
   readonly insists: boolean;
   /** The name that the dialer expects; empty for any. */

@@ -38,9 +38,14 @@ export interface LinkAcceptorOwner {
 }
 
 /**
- * Decides which incoming connections become links: those of members, guests and RSocket clients, and short-lived
- * exchanges. A connection counts against the limit of unauthenticated clients until its handshake or login succeeds.
- * Duplicate connections between members are resolved by `judgeHello`.
+ * Decides which incoming connections on a node's cluster port become *links*, the authenticated RSocket connections
+ * that carry calls and events. They come from members, from *guests* (scalebus programs that are not members), and from
+ * other RSocket clients, which have the role `stock`. An *exchange* is an additional connection that does not become
+ * the regular link of its peer.
+ *
+ * Members and guests authenticate in a handshake, the *hello*, and RSocket clients with their SETUP frame. Until then,
+ * a connection counts against the limit of unauthenticated clients (`link.stranger`). When two members dial each other,
+ * `judgeHello` decides which connection stays.
  */
 export class LinkAcceptor {
   readonly #deps: LinkAcceptorDeps;

@@ -7,8 +7,9 @@ import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { RsocketCounters } from './machine/stream.js';
 
 /**
- * The RSocket engine of a link: the built-in `RsocketEngine`, or another implementation behind an adapter.
- * `RsocketEngine` documents the methods.
+ * The RSocket protocol implementation behind one *link*, a connection to a node or client. The link passes received
+ * bytes to it, and it turns them into streams. It is the built-in `RsocketEngine`, or another implementation behind an
+ * adapter.
  */
 export interface LinkEngine {
   readonly counters: RsocketCounters;
@@ -16,20 +17,28 @@ export interface LinkEngine {
   readonly streamCount: number;
   /** Maximum combined size of the metadata and data of one request or item. */
   readonly payloadMaxBytes: number;
+  /** The format of metadata in the peer's requests: `scalebus` for nodes and guests, `composite` for other clients. */
   metadataForm: 'scalebus' | 'composite';
   start(setup: Setup): void;
   acceptSetup(): void;
   refuseSetup(refusal: SetupRefusal): void;
+  /** Lifts the restrictions for an unauthenticated peer, and enables the extensions that both sides support. */
   trust(capabilities?: ReadonlySet<string>, payloadMaxBytes?: number): void;
   receive(now: MonotonicMs, bytes: Uint8Array): void;
+  /** Opens a stream. `tag` is a byte that is sent before the metadata, or -1 for none. */
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full';
   refuseRequests(): void;
+  /** Returns the number of open streams of both sides with this tag. */
   countOf(tag: number): number;
+  /** Sets the tag of a stream that the peer opened. */
   mark(stream: IncomingStream, tag: number): void;
   flush(now: MonotonicMs): void;
+  /** Called when the send buffer of the connection is empty again. */
   drained(): void;
   keepAlive(): void;
+  /** Sends an ERROR frame and ends the connection. */
   shut(code: number, text: string): void;
+  /** Stops reading and writing, without notifying the streams yet. */
   freeze(): void;
   /** Fails all open streams, yielding after each one. */
   endStreams(reason: LinkEndReason): Sliced<void>;

@@ -19,16 +19,18 @@ import { isTail, PatternTails } from './pattern-tail.js';
 import { TopicScan } from './topic-scan.js';
 
 /**
- * The routing index of the bus: maps patterns to values of type `T`, and finds those that match a topic. The caller's
- * `build` turns the matching values into a result `M`, which is cached. Each value is passed once, however many of its
- * patterns match.
+ * The routing index of the bus: maps patterns to values of type `T`, such as subscriptions, and finds those that match
+ * a topic. The caller's `build` turns the matching values into a result `M`, such as a sorted list of recipients, which
+ * is cached. Each value is passed once, however many of its patterns match.
  *
- * Wildcard patterns are stored in a trie of segments. An exact topic is in either `#singles` or `#slots`, never in
- * both. A slot also caches the result for its topic, which is valid while the slot has the current `#generation`.
- * Changing a wildcard pattern invalidates all results, and changing an exact topic only its own.
+ * Wildcard patterns are stored in a trie of segments. An *exact* topic, a pattern without wildcards, is in either
+ * `#singles` or `#slots`, never in both. A *slot* is the entry of one topic: it holds its exact values and caches its
+ * result, which is valid while the slot has the current `#generation`. Changing a wildcard pattern invalidates all
+ * results, and changing an exact topic only its own.
  *
  * A topic that has no exact value gets a slot only on its second lookup, so that many one-off topics cannot displace
- * useful entries. Such slots are evicted in FIFO order. A slot that holds values is never evicted.
+ * useful entries. Such slots are evicted in FIFO order, after which the topic is simply matched again. A slot that
+ * holds values is never evicted.
  */
 export class TopicTrie<T extends object, M> {
   readonly #build: (values: readonly T[], topic: string | undefined) => M;
