@@ -66,8 +66,8 @@ export interface SinkOptions {
 export type ChooseBypassed = (draft: Draft) => Bypassed;
 
 /**
- * Internal bus API for features that take over part of the delivery: `SinkPublisher` for device reports, and HTTP
- * workers for events that they have failed to handle.
+ * Internal bus API for features that take over part of the delivery: `SinkPublisher` for device reports, and the
+ * workers feature for an event whose HTTP worker left before it got the event.
  */
 export interface BusBypass {
   /** True if a hook may change the topic of an event. */
