@@ -28,16 +28,19 @@ import type { Target } from './target.js';
 /**
  * The calling side of one request-response or one-way call. `callOnce` creates it and calls `begin`.
  *
- * Each attempt chooses an instance, and opens an RSocket stream or starts a local `ServedCall`. After a failure,
- * `RetryPolicy` decides whether the call waits and tries again. It settles with the response, the last failure, its
- * deadline, its signal or the node's stop. A one-way call succeeds as soon as it is handed over.
+ * Each attempt chooses a *target*, which is the method on one instance of the service, and opens an RSocket stream or
+ * starts a local `ServedCall`. After a failure, `RetryPolicy` decides whether the call waits and tries again. It
+ * settles with the response, the last failure, its deadline, its signal or the node's stop. A one-way call succeeds as
+ * soon as it is handed over.
  *
  * Invariants: `queue` is set exactly while the call is unsettled, so callbacks check it to ignore late events. At most
  * one attempt is open, and each `Target.begin` is matched by one `Target.end`. An error says that the call did not run
  * only if no attempt may have entered a handler.
  *
- * This is a hot path. One object serves as the stream's request, its sink, the `CallQueue` entry and the port of a
- * local handler. So a plain call allocates one object and one promise, with no closures and no timer.
+ * This is a hot path. One object is the request of the stream, the listener for its frames (`StreamSink`), the
+ * `CallQueue` entry, and the recipient of a local handler's response (`ResponsePort`). So a plain call allocates one
+ * object and one promise, with no closures and no timer. For the same reason, times come from `shared.turn`, a clock
+ * that briefly caches its value.
  */
 export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, QueuedCall {
   readonly #method: ClientMethod;
@@ -58,7 +61,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   #target: Target | undefined;
   /** The current attempt: a stream to another node, or a local call. `undefined` between attempts. */
   #current: Stream | ServedCall | undefined;
-  /** True while a long response is decoded in slices. The completion of the stream must not settle the call then. */
+  /**
+   * True while a long response is decoded over several turns of the event loop. The completion of the stream must not
+   * settle the call then.
+   */
   #isDecoding = false;
   /** The failed attempts. `undefined` until one has failed and is retried. */
   #past: PastAttempts | undefined;
@@ -259,6 +265,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     return routes.write(target, link, this.#method, this.#head(now));
   }
 
+  /** The remaining time to send with the request. 0 means that the call has no deadline. */
   #remainingMs(now: MonotonicMs): number {
     const { timeoutMs } = this.#plan;
     if (timeoutMs === Number.POSITIVE_INFINITY) return 0;
@@ -326,7 +333,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#resolve(needsCallerStack ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
-  /** Handles a failed attempt: schedules a retry, or rejects the call. */
+  /**
+   * Handles a failed attempt: schedules a retry, or rejects the call. `notExecuted` is true if the attempt certainly
+   * did not enter a handler. `peerFailed` is true if the failure counts against the target's circuit breaker.
+   */
   #failed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
     const { shared } = this.#method;
     const target = this.#target;
@@ -363,7 +373,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     return retry.decide({ code: error.code, notExecuted, idempotent, attempt });
   }
 
-  /** Ends the call from this side and cancels its attempt. */
+  /**
+   * Ends the call from this side and cancels its attempt. With `peerFailed`, this counts against the target's circuit
+   * breaker.
+   */
   #terminate(reason: ClusterError, peerFailed: boolean): void {
     if (this.queue === undefined) return;
     const current = this.#current;
@@ -400,7 +413,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#plan.abort?.stop();
   }
 
-  /** Records that the peer knows the route number, so that later calls need not define it. */
+  /**
+   * Records that the peer knows the route number, so that later calls need not define it. On one link, that number
+   * stands for the names of the service, the instance and the method.
+   */
   #markRouteKnown(): void {
     const route = this.#target?.route;
     const current = this.#current;

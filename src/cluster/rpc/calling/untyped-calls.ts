@@ -1,3 +1,8 @@
+/**
+ * Calls whose method is chosen at run time. `invoke` and `invokeStream` serve callers that know only the names of a
+ * service and a method and have no contract, such as the console and the command line. `callAll` sends one call to
+ * every instance of a service.
+ */
 import type { CancelToken } from '../../../base/cancel.js';
 import { closableGenerator, readUntil } from '../../../base/closable-items.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -39,7 +44,7 @@ export async function invoke(
 
 /** Makes a stream call by name. */
 export function invokeStream(clients: RpcClients, invocation: Invocation): AsyncGenerator<unknown, void, undefined> {
-  // A name that is not a string is rejected at the first read.
+  // `readStream` rejects a service name that is not a string when the first item is requested.
   const caller = typeof invocation.service === 'string' ? captureCaller(clients.shared, invocation.service) : undefined;
   return closableGenerator((closed) => readStream(clients, invocation, caller, closed));
 }

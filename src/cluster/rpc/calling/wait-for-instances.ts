@@ -10,8 +10,9 @@ export interface InstanceRequirement {
 }
 
 /**
- * Resolves when enough instances of a service can be called. Rejects with `incompatible` or `deadline-exceeded` when time is up, and with
- * `stopped` as soon as this node stops.
+ * Implements `whenAvailable`, with which a program waits for a service that it depends on. Resolves when at least
+ * `instancesMin` instances can be called. At the timeout it rejects with `deadline-exceeded`, or with `incompatible` if
+ * that is why no instance can be called. Rejects with `stopped` as soon as this node stops.
  */
 export function waitForInstances(
   clients: RpcClients,

@@ -75,6 +75,10 @@ interface Entry {
   bytes: number;
 }
 
+/**
+ * The storage behind `cacheCalls`. An entry is added when its call starts, so that equal calls can share one request
+ * while it runs.
+ */
 class ResponseCache {
   readonly #settings: Settings;
   readonly #codec = createMsgpackCodec();
@@ -114,7 +118,9 @@ class ResponseCache {
   }
 
   /**
-   * The part of the key that identifies the caller. As with idempotency keys, a scope never spans two logins or edges.
+   * The part of the cache key that identifies the caller: the result of `keyScope` with the user and `via` headers, or
+   * else all headers. So responses are never shared between two users, or between calls that came through different
+   * edges.
    */
   #ownerOf(headers: StringMap = emptyStringMap): unknown {
     const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });

@@ -29,9 +29,13 @@ export const strategies = [
  */
 export type Strategy = (typeof strategies)[number];
 
-/** Chooses an instance from a list. */
+/**
+ * Client-side load balancing: chooses which instance of a service gets a call. `key` matters only for `by-key`, which
+ * uses rendezvous hashing so that all callers choose the same node for it.
+ */
 export class Balancer {
   readonly #random: Random;
+  /** The counter of `round-robin`. */
   #turn = 0;
 
   constructor(random: Random) {

@@ -21,8 +21,11 @@ export const breakerDefaults: BreakerOptions = { windowMs: 10_000, callsMin: 20,
 export type BreakerState = 'closed' | 'open' | 'trying';
 
 /**
- * A circuit breaker: closed -> open (too many failures in a period) -> trying (one call after `openMs`) -> closed or open.
- * If that call gets no result within `openMs`, another one may try.
+ * A circuit breaker, which keeps calls away from an instance that keeps failing. A caller has one for each method of
+ * each instance.
+ *
+ * States: closed -> open (too many failures in a period) -> trying (one call after `openMs`) -> closed or open. If that
+ * call gets no result within `openMs`, another one may try.
  */
 export class Breaker {
   readonly #options: BreakerOptions;

@@ -11,13 +11,18 @@ export function beyondCredit(): ClusterError {
 }
 
 /**
- * Wraps the sink of a served call whose input may be decoded asynchronously: a call from an account, or one with a long
- * input that another node has forwarded. It starts the call only when the first value is decoded, and ends the input
+ * Keeps the frames of a served call in order while its input is decoded asynchronously. `RpcServer` uses it for a call
+ * from an edge that logged in with an account, and for a long input that another node has forwarded. Decoding such a
+ * value in one step could block the event loop.
+ *
+ * It wraps `port`, the normal listener (`StreamSink`) of the call's RSocket stream. Payloads go through a decoding
+ * queue, which calls `take` with each value. The call starts only when the first value is decoded, and its input ends
  * only after the last.
  */
 export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
+  /** Charges the decoded values to the quotas of the calling account; `undefined` if the caller has no account. */
   readonly #accountCall: AccountCall | undefined;
   readonly #queue: ValueQueue;
   #state: 'new' | 'started' | 'refused' = 'new';
@@ -40,6 +45,7 @@ export class AccountSink implements StreamSink, ValueReceiver {
     else this.#queue.add(payload);
   }
 
+  /** Passes a decoded value to the call. The first one starts it, and later ones are the items of a channel. */
   take(value: unknown): void {
     try {
       if (this.#state === 'new') {
@@ -53,6 +59,10 @@ export class AccountSink implements StreamSink, ValueReceiver {
     }
   }
 
+  /**
+   * Ends the call with an error. That counts as a failure of the method only if the call has started and the caller has
+   * kept to the protocol.
+   */
   fail(error: ClusterError): void {
     const isCounted = this.#state === 'started' && error.code !== 'protocol';
     this.#state = 'refused';

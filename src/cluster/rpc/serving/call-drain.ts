@@ -1,3 +1,7 @@
+/**
+ * The view of RPC that `node/handler-drain.ts` needs for a graceful shutdown: it stops new calls from arriving, waits
+ * for the running ones, and ends streams that would never finish.
+ */
 import type { ClusterError } from '../../../base/errors.js';
 import type { ServedCall } from './served-call.js';
 
@@ -22,7 +26,10 @@ export interface CallDrain {
    * them.
    */
   withdraw(timeoutMs: number): Promise<void>;
-  /** The running calls of these services. */
+  /**
+   * The running calls of these services. `isLive` becomes false when a call ends. `isOpenEnded` marks a stream or
+   * channel that may never end by itself.
+   */
   list(): readonly (OpenStream & Pick<ServedCall, 'isLive' | 'isOpenEnded'>)[];
   /** Number of handlers that still run although their calls have ended. */
   countLate(): number;

@@ -3,7 +3,10 @@ import { ClientScheduler } from '../../link/client-scheduler.js';
 import type { TurnClock } from '../turn-clock.js';
 import type { ServedCall, ServingContext } from './served-call.js';
 
-/** Calls are queued once the current run of calls has taken this long. Thousands of cheap calls stay below it. */
+/**
+ * Calls are queued once the node has handled calls for this long without a break. Thousands of cheap calls stay below
+ * it.
+ */
 const runMsMax = 100;
 /**
  * Scheduler cost of one call. It is 0 so that only time ends a slice: with a limit on their number, cheap calls could

@@ -22,8 +22,8 @@ import type { ServingContext } from './served-call.js';
  */
 const valueBytesMax = 1_048_576;
 /**
- * Maximum heap size of such a value when decoded. A value of `valueBytesMax` that consists of readings takes half of
- * it.
+ * Maximum heap size of such a value when decoded. A value of `valueBytesMax` that consists of device readings takes
+ * half of it.
  */
 const valueHeapBytesMax = 16_777_216;
 /** Memory that is charged for an open call besides its headers and values. */
@@ -37,8 +37,12 @@ const stepBytes = 4096;
 const scanner = new MsgpackScanner();
 
 /**
- * Enforces permissions and quotas for the accounts that call over links: edges, and RSocket clients of other libraries.
- * As at every other entry point, the account's principal decides.
+ * Enforces permissions and quotas for callers that connect by RSocket and log in with an account instead of the cluster
+ * key: edge nodes, and clients of other RSocket libraries. As at every other entry point, the account's *principal*
+ * decides, which is the object that holds its permissions.
+ *
+ * Connections, calls and values are *charged* to the account in `Usage`: their memory counts against its quotas and
+ * against the heap guard, which keeps logins from filling the node's memory.
  */
 export class LinkAccounts {
   readonly #access: Pick<Access, 'principalOf'>;
@@ -73,12 +77,15 @@ export class LinkAccounts {
     this.#access.principalOf(account).require('call', service);
   }
 
-  /** Says whether the permission `call` of the account has `*`. */
+  /** Says whether the account may call every service, which means that its `call` permission has `*`. */
   mayCallAll(account: string): boolean {
     return this.#access.principalOf(account).allows('call', '*');
   }
 
-  /** Counts a call, which MUST be ended. Throws `overloaded`. */
+  /**
+   * Counts an open call of the account. The caller MUST call `end` on the result. Throws `overloaded`, also if the
+   * account already has `callsMax` open calls.
+   */
   openCall(account: string, callsMax: number, headers: CallHead['headers'] = {}): AccountCall {
     const count = this.#callCounts.get(account) ?? 0;
     if (count >= callsMax) throw new ClusterError('overloaded', `account ${account} has ${count} open calls already`);
@@ -174,6 +181,7 @@ export class AccountCall {
   }
 }
 
+/** Throws `too-large` if an encoded value is too long, or would take too much heap when decoded. */
 function checkWeight(bytes: Uint8Array, { name }: Codec): void {
   const { length } = bytes;
   if (length <= valueBytesMax) {
@@ -181,7 +189,7 @@ function checkWeight(bytes: Uint8Array, { name }: Codec): void {
     const range = { bytes, start: 0, end: length };
     const parts =
       name === jsonCodec.name ? findJsonHeapBytes(bytes) : scanner.weigh(range, plainMode, valueHeapBytesMax);
-    // Malformed bytes pass here, so that the codec reports the error.
+    // A string means that the bytes are malformed. They pass here, so that the codec reports the error.
     if (typeof parts === 'string' || parts <= valueHeapBytesMax) return;
   }
   const text = `a value may have ${valueBytesMax} bytes, and its parts may take ${valueHeapBytesMax} of memory; send it in parts`;

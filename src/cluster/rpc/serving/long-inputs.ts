@@ -31,7 +31,11 @@ export function findPreparation(handler: object): Preparation | undefined {
   return preparations.get(handler);
 }
 
-/** Decodes the long values of accounts in slices, one value at a time in the whole node. */
+/**
+ * Decodes the long inputs of calls from accounts, such as edge nodes, without blocking the event loop. `RpcServer` has
+ * one instance. A long value is decoded in *slices*: steps of a few milliseconds, between which other events run. Only
+ * one such value is decoded at a time, and the waiting bytes of each account are limited.
+ */
 export class LongInputs {
   readonly #queue: SliceQueue;
   readonly #backlog = new Backlog('too many large values of this account wait to be decoded; send them more slowly');
@@ -40,6 +44,10 @@ export class LongInputs {
     this.#queue = new SliceQueue(clock);
   }
 
+  /**
+   * Returns the decoding queue for one call. `receiver` gets the values in the order in which their payloads were
+   * added, or the first error. The queue's `after` runs its callback once all added values have been delivered.
+   */
   open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueQueue {
     /** One function per queued value, which removes it from the queue. */
     const waiting = new Set<() => void>();
@@ -81,8 +89,8 @@ export class LongInputs {
             receiver.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
             return;
           }
-          // Try one slice first. Chunks of streams are long but have few parts, so they decode in one slice and must
-          // not wait behind other values.
+          // Try one slice first. Chunks of streams have many bytes but few nested values, so they decode in one slice
+          // and must not wait behind other values.
           const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
           if (first?.done === true) receiver.take(first.value);
           else wait(payload);

@@ -1,3 +1,7 @@
+/**
+ * Turns the arguments of `register`, a contract and its handlers, into the validated form in which `RpcServer` looks up
+ * and runs methods. Each registration is one *instance* of a service on this node.
+ */
 import { isPlainObject } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
 import {
@@ -25,8 +29,10 @@ export interface ServedMethod {
   readonly kind: MethodKind;
   readonly input: StandardSchemaV1 | undefined;
   readonly output: StandardSchemaV1 | undefined;
+  /** True if input and output are bytes that bypass the codec. */
   readonly raw: boolean;
   readonly idempotent: boolean;
+  /** How long the response to a call with an idempotency key is stored. */
   readonly keepAnswersMs: number;
   readonly keyScope?: RegisterOptions['keyScope'];
   /** True for a stream or channel that may never end by itself. A stopping node waits for it only briefly. */
@@ -50,6 +56,7 @@ export interface Registration {
   readonly contract: ServiceContract;
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
+  /** True if the program has set `keepAnswersMs` explicitly. */
   readonly keepsAnswers?: boolean;
   readonly methods: ReadonlyMap<string, ServedMethod>;
   readonly state: { isStopped: boolean };

@@ -4,8 +4,12 @@ import { flagDefine, readCallMetadata, type Route, type RoutedHead } from '../ca
 import type { ServedMethod } from './registration.js';
 
 /**
- * The routes that the peer of one link has defined, with the parsed metadata of the last plain call on each. A plain
- * call has no flags, so its metadata is only a route number and the remaining time. That time is usually the same as in
+ * Reads the metadata of the calls that arrive on one link, for `RpcServer`. A *route* is the names of a service, an
+ * instance and a method. The peer sends them with a number, and in later calls only that number, so this class
+ * remembers the routes.
+ *
+ * It also caches the parsed metadata of the last *plain* call on each route. A plain call has no flags, so its metadata
+ * is only the version, a zero flags byte, the route number and the remaining time. That time is usually the same as in
  * the last call, and the parsed object is then reused.
  */
 export class RouteCache {
@@ -56,7 +60,10 @@ export interface FoundHead extends RoutedHead, FoundRoute {}
 export interface FoundRoute extends Pick<RoutedHead, 'route'> {
   /** The method that `RpcServer` found. */
   method: ServedMethod | undefined;
-  /** The server's revision at the time of the lookup. `method` is valid only while that is unchanged. */
+  /**
+   * The revision of the server's registrations at the time of the lookup, or -1 before the first lookup. `method` is
+   * valid only while that revision is unchanged.
+   */
   revision: number;
 }
 

@@ -47,6 +47,7 @@ export interface RpcServerDeps {
   readonly origin: ErrorOrigin;
   /** See the node option `rsocketForwarding`. */
   readonly forwardsClients: boolean | undefined;
+  /** Returns a method whose handler forwards a foreign client's call to another node, if one serves the route. */
   readonly findForwarder: (route: Route) => ServedMethod | undefined;
 }
 
@@ -58,11 +59,15 @@ export interface RpcServerLimits {
 }
 
 /**
- * The serving side of a node. For each incoming call it reads the metadata, checks permissions and limits, finds the
- * method and the codec, and creates a `ServedCall`. Calls come from:
+ * The serving side of a node's RPC. For each incoming call it reads the metadata, checks permissions and limits, finds
+ * the method and the codec, and creates a `ServedCall`. The metadata has the *route*: the names of the service, the
+ * instance and the method. Calls come from:
  *
- * - Members, guests and edges, with the compact metadata of `call-metadata.ts`. An edge may call only `scalebus.edge`.
- * - Other RSocket clients, with composite metadata. Their calls may be forwarded to another node.
+ * - Members of the cluster, guests (programs with the cluster key that are not members, such as the command line) and
+ *   edges (remote nodes that log in with an account). They use the compact metadata of `call-metadata.ts`. An edge may
+ *   call only `scalebus.edge`.
+ * - *Foreign* clients, which use other RSocket libraries and composite metadata. Their calls may be forwarded to
+ *   another node.
  * - This node itself, through `beginLocal`.
  *
  * The server is first serving, then optionally draining (`beginDrain`: the program's services accept only local and
@@ -368,6 +373,7 @@ export class RpcServer {
     return undefined;
   }
 
+  /** Finds a method among this node's registrations. An empty `instanceId` selects the first instance. */
   #findOwn(route: Route): ServedMethod | ClusterError {
     const ids = this.#services.get(route.service);
     const registration = route.instanceId === '' ? firstOf(ids) : ids?.get(route.instanceId);
@@ -386,6 +392,7 @@ export class RpcServer {
   }
 }
 
+/** The metadata of a call from a foreign client. Its `remainingMs` is 0, which means no deadline. */
 interface ForeignCall extends RoutedHead {
   /** `undefined` when the client named a media type that is not known here. */
   readonly codec: Codec | undefined;

@@ -12,7 +12,11 @@ export interface SchemaIssue {
 /** Maximum number of issues in one error. */
 const issuesMax = 32;
 
-/** Returns the value that the schema returns, or a promise of it for an asynchronous schema. Throws `invalid-value`. */
+/**
+ * Validates the input or output of a call against the schema in its contract. Returns the value that the schema
+ * returns, or a promise of it for an asynchronous schema. Throws `invalid-value`, in whose message `what` names the
+ * value.
+ */
 export function checkValue(schema: StandardSchemaV1, value: unknown, what: string): unknown {
   const result = schema['~standard'].validate(value);
   return isThenable(result) ? result.then((late) => takeResult(late, what)) : takeResult(result, what);

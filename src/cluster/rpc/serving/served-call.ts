@@ -44,7 +44,7 @@ export interface ResponsePort {
   /** Sends the single response. Throws `invalid-value` when the codec refuses it. */
   answer(value: unknown): void;
   complete(): void;
-  /** `ran` is false when no handler was entered, or it has thrown `notExecuted`. */
+  /** Sends an error. `ran` is false if no handler was entered, or if the handler threw `notExecuted`. */
   fail(error: ClusterError, ran: boolean): void;
   /** Grants the caller of a channel credit for `count` more items. */
   request(count: number): void;
@@ -64,6 +64,7 @@ export interface ServingContext {
   responseStore?: ResponseStore;
   /** Number of items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
+  /** Counts items that a source discarded because the caller was too slow. */
   dropped(count: number): void;
   /** Called when a call has ended, so that a stopping node can wait for the last one. */
   ended(): void;
@@ -77,8 +78,9 @@ export interface ServingContext {
 
 /**
  * The serving side of one call of any kind, and the `CallContext` that its handler gets. `RpcServer` creates it with a
- * port to the caller. `start` validates the input, runs the interceptors and the handler, and sends the response or
- * pumps the items.
+ * *port*, through which everything is sent to the caller. `start` validates the input, runs the interceptors and the
+ * handler, and sends the response. The handler of a stream or channel instead returns a *source* of items, such as an
+ * async iterable or an Observable. A *pump* moves them to the port as the caller grants credit.
  *
  * Two lifecycles overlap:
  * - The call is optionally queued (`wait`, `proceed`), then started, then ended (`#ended`): by its handler, the caller,
@@ -97,6 +99,7 @@ export interface ServingContext {
 export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<ServedCall> {
   readonly #shared: ServingContext;
   readonly #method: ServedMethod;
+  /** The metadata of the request. A `remainingMs` of 0 means that the call has no deadline. */
   readonly #head: CallHead;
   readonly #port: ResponsePort;
   deadlineAt: MonotonicMs;
@@ -106,6 +109,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   wheelTick = 0;
   liveNext: ServedCall | undefined;
   livePrevious: ServedCall | undefined;
+  /** True while the call is in the active list. */
   isLive = false;
   /** True once the handler has finished or its source was stopped, and also while the call is queued. */
   isHandled = false;
@@ -115,7 +119,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #abort: AbortController | undefined;
   /** Why the handler was aborted. Stored because `signal` may be created later. */
   #abortReason: ClusterError | undefined;
-  /** For a call with an idempotency key: the deadline that replaces the caller's. See `KeyedCall.run`. */
+  /**
+   * For a call with an idempotency key: the deadline under which the response store runs the handler. It replaces the
+   * caller's deadline.
+   */
   #ownLimit: Pick<CallContext, 'remainingMs'> | undefined;
   /** The caller's items, for a channel. */
   #input: CreditedQueue<unknown> | undefined;
@@ -379,6 +386,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#shared.dropped(count);
   }
 
+  /**
+   * Validates an outgoing value, and returns what to send in its place. With `mayWait`, the result may be a promise.
+   */
   check(value: unknown, mayWait: boolean): unknown {
     const { output } = this.#method;
     // Account the item's memory: it may wait for credit, and its source retains it until the next item.
@@ -610,6 +620,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#abort?.abort(reason);
   }
 
+  /**
+   * Releases everything that the call holds. `reason` aborts the handler's signal; it is `undefined` if there is
+   * nothing to abort.
+   */
   #end(reason: ClusterError | undefined): void {
     this.#ended = true;
     this.#timing?.end();

@@ -58,8 +58,9 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   /**
-   * Only the codecs of RSocket clients encode in slices. The codec for nodes and edges already has the bytes of a large
-   * value that came from outside.
+   * Encodes a large value over several turns of the event loop, so that it does not block the node. Returns `undefined`
+   * if that is not needed. Only the codecs of RSocket clients support it: the codec for nodes and edges already has the
+   * bytes of a large value that came from outside.
    */
   encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
     if (this.#accountCall === undefined || this.#codec.encodeInSlices === undefined) return undefined;
@@ -78,8 +79,9 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   /**
-   * Encodes a value. If the link can copy it from a borrowed buffer, sends it immediately and returns `undefined`.
-   * Otherwise returns the bytes for the caller to send.
+   * Encodes a value. If the link can copy it straight from a temporary ("lent") buffer, sends it immediately and
+   * returns `undefined`. Otherwise returns the bytes, which still have to be sent. `what` names the value in a size
+   * error.
    */
   #lendOrEncode(what: string, value: unknown): Uint8Array | undefined {
     const stream = this.#stream;
