@@ -2,9 +2,13 @@ import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 
 /**
- * Tables that all nodes share, such as subscriptions and services. Each node writes its own part, and every peer holds
- * a replica of it. Changes are sent over links. Gossip carries a digest, so that a node that missed changes notices and
- * requests them. A part belongs to one epoch of a node: rows of an older epoch never replace newer ones.
+ * Key-value tables that all nodes share, such as those of subscriptions and services. They let a node decide locally
+ * where to send an event or a call. Each node writes only its own rows, its *part*, and every peer holds a replica of
+ * that part.
+ *
+ * Changes are sent over links. Gossip carries a digest, so that a node that missed changes notices and requests them. A
+ * part belongs to one epoch of a node, a number that grows with each restart: rows of an older epoch never replace
+ * newer ones.
  */
 export interface Tables {
   /** Opens a table. Its name is the same on every node; a node has at most 16. Opening the same name twice throws. */

@@ -12,8 +12,11 @@ export interface OwnRow {
 }
 
 /**
- * The part of a table that this node writes. The log stores only the key that each revision changed. Readers always get
- * the current row, so outdated changes are never sent.
+ * The rows that this node writes in one shared table: its *part*, which all other nodes replicate. Each change
+ * increments the revision and is added to a bounded log, from which a peer that is behind catches up.
+ *
+ * The log stores only the key that each revision changed. Peers always get the current row, so outdated changes are
+ * never sent.
  */
 export class OwnPart {
   readonly #limits: TableLimits;
@@ -37,6 +40,7 @@ export class OwnPart {
     return this.#rows;
   }
 
+  /** The revision, and the XOR of all row hashes. Gossip carries them, so that peers can check their replicas. */
   digest(): TableDigest {
     return { revision: this.#revision, hash: this.#hash };
   }

@@ -3,6 +3,9 @@ import type { OwnPart, OwnRow } from './own-part.js';
 import type { TableLimits } from './table-limits.js';
 import { rowOps, tableMessages, writeHead } from './table-wire.js';
 
+/**
+ * A snapshot that is being sent. `base` is the revision at which it began, and `index` the number of its next chunk.
+ */
 interface Snapshot {
   readonly base: number;
   readonly rows: Iterator<[string, OwnRow]>;
@@ -10,8 +13,11 @@ interface Snapshot {
 }
 
 /**
- * Tracks one reader's position in this node's part of a table. There is no send queue: when the link has credit, the
- * next changes are read from the part itself, so a slow reader costs only a few numbers. A snapshot sends all rows,
+ * Sends this node's rows of one shared table (its *part*) to one peer (the *reader*), and tracks which revisions that
+ * peer has been sent and has acknowledged. `TableMachine` has a cursor for each link and table.
+ *
+ * There is no send queue: when the link has credit, the next changes are read from the part itself, so a slow reader
+ * costs only a few numbers. A reader that is too far behind for the part's change log gets a snapshot: all rows,
  * followed by the log since the snapshot began. Rows that changed meanwhile are sent again, so the reader ends up with
  * the current content.
  */

@@ -14,6 +14,7 @@ export interface ReplicaListener {
 /** The result of applying a message. `gap` means that it was out of order, so the rows must be requested again. */
 export type ReplicaOutcome = 'applied' | 'gap' | 'malformed';
 
+/** A snapshot whose chunks are still arriving. `base` is the revision that the replica has after the last one. */
 interface IncomingSnapshot {
   readonly base: number;
   nextIndex: number;
@@ -21,7 +22,11 @@ interface IncomingSnapshot {
   readonly seen: Set<string> | undefined;
 }
 
-/** This node's replica of another node's part of one table, for one epoch of that node. */
+/**
+ * This node's replica of the rows that another node, the *writer*, has in one shared table. It is valid until that node
+ * restarts with a new epoch. `TableMachine` passes it the writer's messages: either the changes between two revisions,
+ * or the numbered chunks of a snapshot. `table-wire.ts` describes their format.
+ */
 export class Replica {
   readonly node: NodeId;
   readonly #limits: TableLimits;

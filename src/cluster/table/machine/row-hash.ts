@@ -1,6 +1,9 @@
 import { hashBytes, hashText } from '../../../base/hash.js';
 
-/** The hash of one row. The hash of a part combines its rows by exclusive or, so it can be updated row by row. */
+/**
+ * The hash of one row of a shared table. Nodes compare the XOR of these hashes over all rows of a writer, to detect a
+ * replica that differs. With XOR, that total can be updated row by row.
+ */
 export function rowHash(key: string, value: Uint8Array): number {
   return hashBytes(value, hashText(key));
 }

@@ -1,3 +1,8 @@
+/**
+ * The types between `TableMachine`, which decides how the shared tables are replicated, and its driver `SharedTables`,
+ * which does the I/O. A *part* is the rows that one node writes in a table, and a *digest* is their revision and hash.
+ * A `link` parameter is the id of the link to a peer.
+ */
 import type { NodeId } from '../../../base/ids.js';
 import type { TableDigest } from '../../membership/api.js';
 import type { TableChange } from '../api.js';
@@ -13,7 +18,7 @@ export interface TableEffects {
   sendResponse(link: number, message: Uint8Array): void;
   /** Another node's part changed. */
   changed(table: string, change: TableChange): void;
-  /** A peer's acknowledged revision changed, or the peer is gone: check `isHeld` again. */
+  /** A peer's acknowledged revision changed, or the peer is gone: check `TableMachine.isAcknowledged` again. */
   heldMoved(): void;
   /** There is something to send: call `pump` for every link at the end of the turn. May be called several times. */
   wake(): void;
@@ -48,7 +53,10 @@ export interface ReceivedDigest {
   readonly digest: TableDigest;
 }
 
-/** Number of messages that may be sent now on each of a link's two channels. */
+/**
+ * Number of messages that may be sent now on each of a link's two channels: `rows` for this node's rows, and `answers`
+ * for its acknowledgements and pull requests.
+ */
 export interface PumpCredit {
   readonly rows: number;
   readonly answers: number;

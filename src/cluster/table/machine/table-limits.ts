@@ -1,4 +1,7 @@
-/** Limits of every table. A writer rejects a row that exceeds them; a reader drops and counts it. */
+/**
+ * Limits of every shared table. A *part* is the rows that one node writes in a table, and the *readers* are the peers
+ * that replicate it. A writer rejects a row that exceeds a limit; a reader drops and counts it.
+ */
 export interface TableLimits {
   /** Rows of one node's part of one table: enough for 100,000 device subscriptions. */
   readonly rowsMax: number;
@@ -16,7 +19,7 @@ export interface TableLimits {
   readonly chunkBytes: number;
   /** Max chunks sent on one link in one turn of the event loop. */
   readonly chunksPerTurnMax: number;
-  /** How long a reader that saw a newer digest waits for the rows before it requests them. */
+  /** How long a reader waits for rows before it requests them, once gossip has shown that its replica is behind. */
   readonly patienceMs: number;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Messages of the `table` channel. The writer of a part opens the channel and sends rows; the reader sends responses.
+ * The wire format with which a node replicates its rows of a shared table to a peer. The writer opens a `table` channel
+ * and sends rows. The reader acknowledges a revision with `held`, and requests the changes after one with `pull`.
  *
  *     every message   u8 version, u8 kind, text table
  *     1 changes       varint from, varint through, then rows: u8 1 text key block value | u8 2 text key
