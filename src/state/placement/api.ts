@@ -2,8 +2,10 @@ import type { CancelToken } from '../../base/cancel.js';
 import type { ClusterError } from '../../base/errors.js';
 
 /**
- * Placement assigns each key one owner node, and one or two followers that hold a replica. It hands keys over when
- * nodes join and leave, so that a module finds its records on whichever node owns them now.
+ * Placement spreads small state over the cluster, such as keyed objects, MQTT sessions and the state of rules. It
+ * assigns each key, such as the id of an order, one owner node, and one or two followers that hold a replica of its
+ * *record*, the bytes stored for it. It hands keys over when nodes join and leave, so that the *module*, the code that
+ * uses placement, finds its records on whichever node owns them now.
  *
  * A *role* is one kind of keys, such as the objects of one type. The keys of a role are hashed into *slots*, and a slot
  * moves as a whole. Only nodes that have joined the role own slots; every node can call.

@@ -1,7 +1,11 @@
+/**
+ * How the owner of a key sees a `Placement.call`, whether the caller is on the same node (`KeyCall`) or on another one
+ * (`RemoteCall`).
+ */
 import type { MonotonicMs } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 
-/** Identifies a call that its caller may resend. */
+/** Identifies a call that its caller may resend, so that the owner applies its change only once. */
 export interface CallId {
   /** The name and the epoch of the calling node. */
   readonly caller: string;
@@ -11,7 +15,7 @@ export interface CallId {
 }
 
 /**
- * A call that has arrived at a node, with the means to respond. Exactly one of `response`, `moved` and `fail` is called,
+ * A call that has arrived at a node, with the means to respond. Exactly one of `respond`, `moved` and `fail` is called,
  * once.
  */
 export interface ArrivedCall {

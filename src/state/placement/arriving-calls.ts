@@ -1,3 +1,9 @@
+/**
+ * The receiving end of a `Placement.call` from another node, which is addressed to the owner of a key. The call runs
+ * here, is relayed to the owner for a caller that has no link to it, or is redirected with `moved`.
+ *
+ * A *series* is the ordered calls to one key that a caller has in flight together. A later series has a higher number.
+ */
 import { emptyBytes } from '../../base/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 import { type ErrorOrigin, writeErrorBody } from '../../base/error-body.js';
@@ -21,7 +27,7 @@ export interface ArrivingCallsDeps {
   readonly clock: Clock;
   readonly links: Links;
   readonly origin: ErrorOrigin;
-  /** Runs a call. Returns false if this node does not have the role. */
+  /** Runs a call. Returns false if this node has not joined the role, the kind of keys to which the call belongs. */
   readonly serve: (role: string, call: ArrivedCall) => boolean;
 }
 

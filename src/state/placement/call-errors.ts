@@ -1,3 +1,7 @@
+/**
+ * Error handling that both ends of a `Placement.call` share. An error's `ran` says whether the handler on the key's
+ * owner may have started, which decides whether the call can be resent safely.
+ */
 import { readErrorBody } from '../../base/error-body.js';
 import { ClusterError } from '../../base/errors.js';
 import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/link/api.js';

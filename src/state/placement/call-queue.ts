@@ -5,20 +5,25 @@ export interface QueuedCall {
   /** Later calls have higher numbers. */
   readonly sequence: number;
   readonly isOver: boolean;
-  /** Tries to send the call. If it cannot, the call returns to the queue. */
+  /** Tries to send the call. If it cannot, the call returns to the queue. `hint` is the owner that a redirect named. */
   attempt(hint: string | undefined): void;
 }
 
 /**
- * This node's open calls to one key, when they must run in order. All calls in flight take the same route. If one is
- * refused, or the route changes, the others wait until none is in flight. Then they are resent in their original order.
+ * Keeps this node's calls to one key in order while the key moves between owner nodes. `KeyCaller` has one queue for
+ * each key with open ordered calls, and one for each call that is not ordered.
+ *
+ * All calls in flight take the same *route*: one link, or the handler on this node. If one is refused, or the route
+ * changes, the others wait until none is in flight. Then they are resent in their original order.
  */
 export class CallQueue {
   readonly role: string;
   readonly key: string;
-  /** The slot of the key in a role with `slotsMax` slots. Its low bits are the slot in smaller roles. */
+  /** The key's hash, below `slotsMax`. Its low bits are the key's slot, the group of keys that share an owner. */
   readonly hash: number;
-  /** True for the separate queue of calls that wait for an owner that has their method. */
+  /**
+   * True for the separate queue of calls whose method the owner's version does not have. They wait for another owner.
+   */
   readonly isParked: boolean;
   /** The next queue in the same bucket of `CallQueues`. */
   next: CallQueue | undefined = undefined;
@@ -28,7 +33,10 @@ export class CallQueue {
   sent = 0;
   /** The link, or the local role, to which the calls in flight were sent. */
   route: unknown = undefined;
-  /** The number of the current series of ordered calls, see `CallHead.series`. */
+  /**
+   * Identifies the calls that are in flight together. It grows when a call is sent while none is in flight. The
+   * receiving node refuses the rest of a series once it has refused one of its calls. 0 if the calls are not ordered.
+   */
   series = 0;
   /** The owner that the last refusal named. */
   hint: string | undefined = undefined;

@@ -1,5 +1,6 @@
 /**
- * A call to the owner of a key is one RSocket request. Its data is the input of the handler.
+ * The wire format of `Placement.call`. A call to the owner of a key is one RSocket request. Its data is the input of
+ * the handler, and `role` names the kind of keys, such as the objects of one type.
  *
  *     request metadata    text role, text key, varints remainingMs, number, oldestOpen unless the number is 0,
  *                         series, u8 follows; if relayed: text owner, text caller, varint epoch of the caller

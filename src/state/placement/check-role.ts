@@ -6,7 +6,10 @@ import type { PlacementRole } from './api.js';
 import { internalKeyPrefix } from './stored-responses.js';
 import { isValidSlotCount, slotsMax } from './placement-rows.js';
 
-/** Validates the definition of a role. Throws `invalid-options`. */
+/**
+ * Validates what a module passes to `Placement.join`: the definition of a role, which is one kind of keys, such as the
+ * objects of one type. Throws `invalid-options`.
+ */
 export function checkRole(role: PlacementRole): void {
   const { name, format = 1, slots = 1, copies = 2 } = role;
   const nameBytes = utf8Length(name);
@@ -27,7 +30,10 @@ export function checkRole(role: PlacementRole): void {
   checkFunction('handle', Reflect.get(role, 'handle'));
 }
 
-/** Validates a key. Throws `invalid-value`. */
+/**
+ * Validates a key that a module calls or writes. A leading zero character is reserved for placement's own records.
+ * Throws `invalid-value`.
+ */
 export function checkKey(key: string): void {
   // A UTF-16 unit has at most three bytes of UTF-8.
   const isShort = key.length * 3 <= keyBytesMax || utf8Length(key) <= keyBytesMax;

@@ -1,3 +1,8 @@
+/**
+ * The format in which claims are stored in the registry. A strict role is a kind of keys that must never have two
+ * owners. For each of its slots (groups of keys), a *claim* records the owner with its registry session, the fencing
+ * token, and the in-sync replicas (`holders`). `listedIn` is the token under which that list was written.
+ */
 import type { SlotClaim } from './machine/strict-ledger.js';
 
 /** The registry path below which all strict roles have their keys. */

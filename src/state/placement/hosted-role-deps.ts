@@ -13,18 +13,27 @@ import type { PlacementMachine } from './machine/placement-machine.js';
 import type { PlacementEvent } from './machine/role-context.js';
 import type { MemberDataDirectories } from './role-outsiders.js';
 
+/**
+ * What `NodePlacement` gives to a `HostedRole`, the driver of one role on this node. A role is one kind of keys, such
+ * as the objects of one type. Its keys are grouped into slots, each of which has one owner node.
+ */
 export interface HostedRoleDeps {
+  /** The name of this node. */
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Raises the warnings that `scalebus status` shows. */
   readonly concerns: Pick<NodeHealth, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly table: SharedTable;
   readonly machine: PlacementMachine;
+  /** The other nodes of the role and the slots that they own, as published in `table`. */
   readonly view: RoleView;
+  /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
   readonly dataDirectories: MemberDataDirectories;
   readonly registry: () => Registry;
+  /** The option `copies` of the node, which is the default number of replicas. */
   readonly copies: ReplicationFactor | undefined;
   /** The host on which a node runs. Replicas are placed on different hosts. */
   readonly hostOf: (node: string) => string;

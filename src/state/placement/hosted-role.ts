@@ -29,12 +29,15 @@ import { checkChanges, checkValue, SlotChanges } from './slot-changes.js';
 import { countRecords, countSlots, recordsOf, type SlotCounts } from './slot-counts.js';
 
 /**
- * Driver of one role on a node that has joined it, and the `PlacedRole` that the module holds. `NodePlacement` creates
- * it, ticks it, and passes it the incoming calls.
+ * Driver of one role on a node that has joined it, and the `PlacedRole` that the module holds. A *role* is one kind of
+ * keys, such as the objects of one type, and the *module* is the code that defines it and handles its calls. Keys are
+ * hashed into *slots*, each with one owner node and with *followers* that replicate its records. `NodePlacement`
+ * creates this object, ticks it, and passes it the incoming calls.
  *
  * `RoleMachine` decides who owns and replicates each slot. This class connects it to the module (`RoleCallbacks`,
- * `SlotCalls`, `SlotChanges`), the data directory (`RoleStore`), the registry (`RoleMode`) and this node's rows in the
- * placement table (`OwnRows`).
+ * `SlotCalls`, `SlotChanges`), the data directory (`RoleStore`), this node's rows in the placement table (`OwnRows`)
+ * and the registry (`RoleMode`). Only a *strict* role uses the registry: its *ledger* records a claim there for each
+ * slot, so that no slot ever has two owners.
  *
  * The node's phase in the role starts as `new`, and becomes `settled` when it should get slots. It is `leaving` after
  * `leave`, and also, temporarily, while its disk is failing. `end` is final: it runs when all slots are handed over,
@@ -395,15 +398,16 @@ export class HostedRole implements PlacedRole {
   }
 
   /**
-   * Passes the degraded nodes to avoid on to the state machine. Returns true if this node is one of them, and should
-   * leave its slots to the others.
+   * Gives the state machine the nodes to avoid because they are degraded: they have a slow disk, or were just
+   * partitioned. Returns true if this node is one of them, and should leave its slots to the others.
    */
   #checkDegraded(now: MonotonicMs): boolean {
     const { self, degraded } = this.#deps;
     const { ranking } = this.#machine.context;
     if (this.isStrict) degraded.check();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
-    // A role may have only three of five nodes. Then no node can replace the third replica, so it must stay listed.
+    // In a cluster of five or more, a degraded node stays a listed replica. The role may run on only three of the
+    // nodes, and then none could replace it.
     this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
@@ -444,6 +448,10 @@ export class HostedRole implements PlacedRole {
     this.#rows.setMode(this.isStrict, this.#stance(context.standing));
   }
 
+  /**
+   * The status that this node publishes in its row: whether it requests strict mode, whether its store is full, and its
+   * `standing`, which says whether it sees a majority of the role's nodes.
+   */
   #stance(standing: RoleStance['standing']): RoleStance {
     const { strict = false, isCopyOnly } = this.#definition;
     const isFull = this.#store?.isFull === true;

@@ -28,7 +28,10 @@ export interface KeyCallContext {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly isStopped: boolean;
-  /** The lowest number among this node's open repeatable calls, see `CallHead.oldestOpen`. */
+  /**
+   * The lowest number among this node's open repeatable calls. No call with a lower number is resent, so owners can
+   * forget the responses that they stored for those.
+   */
   readonly oldestOpen: number;
   /** Returns a strictly increasing number. */
   nextSequence(): number;
@@ -51,22 +54,23 @@ export interface KeyCallContext {
 
 /**
  * One outgoing call to the owner of a key, from `Placement.call` until its promise settles. The owner may be this node,
- * and may change meanwhile. The object is also the sink of its response stream and its own entry in the timer wheel.
+ * and may change meanwhile. The key belongs to a *role*, a kind of keys such as the objects of one type. The object is
+ * also the listener of its response stream and its own entry in the timer wheel.
  *
- * A call is waiting in its `CallQueue` (`#sentTo` is undefined), in flight to a node (`#sentTo` is set), or over. It goes back
- * to waiting when the node redirects or refuses it, or does not have its method yet. After a lost link it is resent
- * only if it is repeatable.
+ * A call is waiting in its `CallQueue` (`#sentTo` is undefined), in flight to a node (`#sentTo` is set), or over. It
+ * goes back to waiting when the node redirects or refuses it, or runs a version that does not have its method yet.
+ * After a lost link it is resent only if it is *repeatable*, which the caller requests with `repeat`.
  *
  * Invariants:
  * - `queue.sent` counts exactly the calls in flight.
- * - An ordered call does not overtake an earlier one, unless that one is parked because the owner does not have its
- *   method.
+ * - An ordered call does not overtake an earlier one, unless that one is *parked*: moved to a separate queue because
+ *   the owner does not have its method.
  * - At the deadline, the error says `ran: false` only if no attempt can have reached the handler.
  */
 export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry {
   readonly request: KeyCallRequest;
   readonly deadlineAt: MonotonicMs;
-  /** The number of a repeatable call; 0 for other calls. See `CallHead.number`. */
+  /** The number by which the owner recognizes a repeatable call when it is resent; 0 for other calls. */
   readonly number: number;
   readonly sequence: number;
   /** The queue of the calls to this key. A call that is not ordered has a queue of its own. */

@@ -17,18 +17,27 @@ export interface KeyCallerDeps {
   readonly clock: Clock;
   readonly links: Links;
   readonly table: SharedTable;
+  /** Returns the role if this node has joined it. */
   readonly findHosted: (role: string) => HostedRole | undefined;
+  /** Returns the nodes and slot owners of a role; `undefined` if no node has it. */
   readonly findView: (role: string) => RoleView | undefined;
   /** Notifies the next owner of a slot that a call is waiting for it. */
   readonly requestTakeover: (node: string, role: string, slot: number) => void;
 }
 
-/** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
+/**
+ * The calling side of placement, behind `Placement.call`. It creates a `KeyCall` for each call, finds the node that
+ * owns the key, and tracks the deadlines. A key belongs to a *role*, such as the objects of one type, and is hashed to
+ * one of the role's *slots*. Nodes publish the slots that they own in the shared table.
+ *
+ * While a slot has no known owner, its calls wait here. They are retried when the table changes, and at each tick.
+ */
 export class KeyCaller implements KeyCallContext {
   readonly clock: Clock;
   oldestOpen = 1;
   isStopped = false;
   readonly #deps: KeyCallerDeps;
+  /** Holds every open call, so its size is their number. */
   readonly #deadlines: TimerWheel;
   /** The queues with calls that wait for an owner, by role. */
   readonly #waiting = new Map<string, Set<CallQueue>>();

@@ -66,12 +66,14 @@ export interface NodePlacementDeps {
 export type PlacementCounts = Readonly<Record<string, number>>;
 
 /**
- * Driver of placement on one node, created by the placement feature. It feeds `PlacementMachine` with messages
- * (`PeerChannels`), the set of present nodes (`PresentNodes`) and ticks, and routes outgoing calls (`KeyCaller`) and
- * incoming ones.
+ * Driver of placement on one node, created by the placement feature. Placement gives each key an owner node and
+ * replicas. A *role* is one kind of keys, such as the objects of one type, and its keys move between nodes in groups
+ * called *slots*.
  *
+ * This class feeds `PlacementMachine` with messages (`PeerChannels`), ticks, and the *present* nodes, which are the
+ * members that take part in placement (`PresentNodes`). It also routes outgoing calls (`KeyCaller`) and incoming ones.
  * It has a `HostedRole` for each role that this node has joined, and a `RoleView` for each role that it has joined or
- * called. Views follow the shared table `placement`.
+ * called. A view has the nodes and slot owners that the shared table `placement` shows.
  *
  * It shuts down in two steps. `stop` hands all slots over and rejects further joins, while calls to other nodes still
  * work. `close` then fails the open calls and stops all I/O.
@@ -180,8 +182,8 @@ export class NodePlacement implements Placement {
   }
 
   /**
-   * Joins a role only to hold replicas, or updates its definition. Returns false while this node runs, leaves or erases
-   * the role.
+   * Joins the role of a rule or bridge that runs elsewhere, only to hold replicas, or updates that definition. Returns
+   * false while this node runs, leaves or erases the role.
    */
   holdReplicas({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
@@ -336,6 +338,7 @@ export class NodePlacement implements Placement {
     this.#caller.checkAll();
   }
 
+  /** Returns how long the next tick may be delayed because nothing is going on; `undefined` if it may not. */
   #rest(): number | undefined {
     for (const hosted of this.#hostedRoles.values()) if (!hosted.isSteady) return undefined;
     const restMs = this.#machine.rest(this.#deps.clock.now());
@@ -343,6 +346,7 @@ export class NodePlacement implements Placement {
     return restMs;
   }
 
+  /** Handles a batch of messages from a node. Returns false if it is malformed. */
   #receive(from: NodeId, item: ByteReader): boolean {
     const now = this.#deps.clock.now();
     const epoch = this.#present.epochOf(from.name);

@@ -14,7 +14,14 @@ import {
   writeRoleRow,
 } from './placement-rows.js';
 
-/** Publishes this node's state in one role, and the slots that it owns, as rows of the placement table. */
+/**
+ * Publishes this node's state in one role (one kind of keys) in the shared table `placement`, from which the other
+ * nodes learn where to send calls and who can take keys over. One row has the node's phase and settings, and one its
+ * methods.
+ *
+ * Further rows list the slots (groups of keys) that it owns, `slotsPerRow` to a row. Each slot has the counter of the
+ * owner's term, or 0 if this node does not own it.
+ */
 export class OwnRows {
   readonly #role: string;
   readonly #table: SharedTable;
@@ -51,12 +58,16 @@ export class OwnRows {
     this.#table.set(methodsKey(this.#role), writeMethods(methods));
   }
 
+  /** Publishes whether this node's disk is failing. */
   setFailing(isFailing: boolean): void {
     if (isFailing === (this.#row.isFailing === true)) return;
     this.#row = { ...this.#row, isFailing };
     this.setPhase(this.#row.phase);
   }
 
+  /**
+   * Publishes whether the role is strict here now. `stance` has the mode that this node requests, and its other flags.
+   */
   setMode(strict: boolean, stance: RoleStance): void {
     if (strict === this.#row.strict && isSameStance(stance, this.#row.stance)) return;
     this.#row = { ...this.#row, strict, stance };
