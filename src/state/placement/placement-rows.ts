@@ -1,5 +1,7 @@
 /**
- * Rows of the table `placement`, which each node writes about itself.
+ * Rows of the shared table `placement`, in which each node publishes which keys it can own and which it owns now. NAME
+ * is a *role*: one kind of keys, such as the objects of one type. Its keys are grouped into *slots*, and a *term* is
+ * one node's period of owning a slot. A *strict* role uses the registry so that a slot never has two owners.
  *
  *     node              whether it takes part in placement; see `host/placement-node-row.ts`
  *     degraded          empty; present while the node is degraded
@@ -19,7 +21,7 @@ import { type Standing, standings } from './machine/record-union.js';
 
 /** The row that is present while a node is degraded, see `DegradedNodes`. */
 export const degradedRow = 'degraded';
-/** The row with the duration of a node's slow fsyncs, see `DegradedNodes`. */
+/** The row with the duration of a node's slow fsyncs, against which the other nodes compare their own disks. */
 export const syncRow = 'sync';
 /** Slots in one row of owned slots. */
 export const slotsPerRow = 256;
@@ -54,12 +56,18 @@ export interface RoleRow {
  */
 export interface RoleStance {
   readonly wantsStrict: boolean;
-  /** True if the registry has listed replicas since the role became strict, see `RoleMode.isFirm`. */
+  /**
+   * True if the registry has listed replicas since the role became strict. Only a write to the registry then ends
+   * strict mode.
+   */
   readonly isFirm: boolean;
   /** The node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: true;
   /** The node's state store is full, so the slots that it holds should not grow. */
   readonly isFull?: true;
+  /**
+   * Whether the node was recently with a majority or a minority of the role's nodes. A merge after a partition uses it.
+   */
   readonly standing: Standing;
 }
 

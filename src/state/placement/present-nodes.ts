@@ -11,13 +11,18 @@ export interface PresentNodesDeps {
   readonly table: SharedTable;
 }
 
-/** The other nodes that take part in placement, as this node sees them. */
+/**
+ * Tracks the *present* nodes for `NodePlacement`: the other members of the cluster whose row in the shared table says
+ * that they take part in placement. A node needs their consent before it takes keys over, so this class also decides
+ * when the list is complete enough for that (`isReady`).
+ */
 export class PresentNodes {
   readonly #deps: PresentNodesDeps;
+  /** The epoch of each present node, by name. A node has a higher one after each restart. */
   readonly #epochs = new Map<string, number>();
   /** The epochs of members that run a release without placement, by name. */
   readonly #withoutPlacement = new Map<string, number>();
-  /** Since when no other node has been present. */
+  /** Since when no other node has been present; `undefined` while one is. `-Infinity` skips the wait of `isReady`. */
   #aloneSince: number | undefined;
   /** Since when the table of at least one member has been missing. */
   #unknownSince: MonotonicMs | undefined;

@@ -24,8 +24,10 @@ interface ClaimWrite {
 }
 
 /**
- * Reads and writes the claims of a strict role in the registry. `RoleMode` creates a ledger when the role becomes
- * strict, and the state machine uses it as its `StrictLedger`.
+ * Reads and writes the claims of a strict role in the registry. A *role* is one kind of keys, which are grouped into
+ * *slots*. A *strict* role must never have two owners for a slot, so each owner records a *claim*: its name, its
+ * registry session, a fencing token and the in-sync replicas. `RoleMode` creates a ledger when the role becomes strict,
+ * and the state machine uses it as its `StrictLedger`.
  *
  * Below the role's path are `slots/N` with the claim of each slot, an ephemeral `sessions/ID` for each node, `lost`
  * with the nodes that the operator has declared lost, and `ended`, whose revision voids all older claims. One watch
@@ -66,7 +68,7 @@ export class RegistryLedger implements StrictLedger {
   /** Nodes that are declared lost for the whole cluster. */
   #lostEverywhere: ReadonlySet<string> = new Set();
   #unwatchLost: Unlisten | undefined;
-  /** The revision at which the role last ceased to be strict. Older claims are void. */
+  /** The revision at which the role last ceased to be strict, or 0 if it never has. Older claims are void. */
   #endedAt = 0;
   /** True once `endClaims` has sent its commit, unless that has failed. */
   #isEnding = false;

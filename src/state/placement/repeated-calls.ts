@@ -6,8 +6,11 @@ import type { ArrivedCall, CallId } from './arrived-call.js';
 import type { SlotChanges } from './slot-changes.js';
 
 /**
- * Deduplicates repeatable calls on the owner: a call never runs twice concurrently, and one that has changed its record
- * does not run again.
+ * Deduplicates repeatable calls on the node that owns their key. A caller resends such a call if its response was lost,
+ * for example in a failover. It must not run twice concurrently, and must not run again once it has changed its record.
+ *
+ * So a resent call joins the run in progress, or gets the response that was stored and replicated with the change.
+ * `SlotCalls` uses this class. A `slot` is the group of keys to which the call's key belongs.
  */
 export class RepeatedCalls {
   readonly sweeper: ResponseSweeper;
@@ -37,7 +40,8 @@ export class RepeatedCalls {
       this.#running.set(name, joined);
       return joined;
     }
-    // The first run may not be confirmed yet. If the slot is lost before it is, the caller retries at the next owner.
+    // The change of the first run may not be replicated yet, so wait for that. If this node loses the slot first
+    // (`replicaCount` is undefined), the caller retries at the next owner.
     this.#changes.whenConfirmed(slot, (replicaCount) => {
       if (replicaCount === undefined) call.moved(undefined);
       else call.respond(response);

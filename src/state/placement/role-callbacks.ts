@@ -4,7 +4,11 @@ import type { PlacementRole, RecordSide } from './api.js';
 import { mergeResponses, internalKeyPrefix } from './stored-responses.js';
 import { checkValue } from './slot-changes.js';
 
-/** Calls the callbacks of a module. An error in them is logged, and never reaches the state machine. */
+/**
+ * Calls the callbacks that a user of placement has defined in its `PlacementRole`: `loaded` and `released` when this
+ * node gains or loses a slot (a group of keys), and `merge` for a record that was changed on several sides of a
+ * partition. An error in them is logged, and never reaches the state machine.
+ */
 export class RoleCallbacks {
   role: PlacementRole;
   readonly #logger: Logger;
@@ -33,6 +37,10 @@ export class RoleCallbacks {
     }
   }
 
+  /**
+   * Chooses the value of a conflicting record. `sides` has its versions, the preferred one first. Placement's internal
+   * records, which hold stored responses, are not shown to the role.
+   */
   merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
     if (key.startsWith(internalKeyPrefix)) return mergeResponses(sides);
     if (this.role.merge === undefined) return this.#keepFirst(sides);

@@ -4,7 +4,12 @@ import { claimsPath } from './claim-json.js';
 import type { RoleContext } from './machine/role-context.js';
 
 /**
- * Raises and clears the health warnings of one role: keys that are unavailable, data at risk, and discarded changes.
+ * Raises and clears the warnings that `scalebus status` shows for one role of placement: keys that are unavailable,
+ * data at risk, and discarded changes. `HostedRole` calls it.
+ *
+ * A *role* is one kind of keys, such as the objects of one type, and a *slot* is a group of them with one owner node. A
+ * *strict* slot stops rather than continue without the replicas that the registry lists for it. An *outsider* is a
+ * member that has a data directory but has not joined the role.
  */
 export class RoleHealth {
   readonly #role: string;

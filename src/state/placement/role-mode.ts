@@ -13,9 +13,13 @@ export interface RoleModeDeps {
 }
 
 /**
- * Decides whether a role is strict on this node. A role keeps its mode until all of its nodes request the other one, so
- * a definition can change node by node. If nodes in different modes meet, strict records are never handed to the
- * non-strict mode.
+ * Decides whether a role (one kind of keys, such as the objects of one type) is strict on this node. In *strict* mode,
+ * the owners of its keys are recorded in the registry through a *ledger*, so that a key never has two. In the other
+ * mode both sides of a partition continue, and are merged later. `HostedRole` ticks this class.
+ *
+ * A role keeps its mode until all of its nodes request the other one, so a definition can change node by node. If nodes
+ * in different modes meet, strict records are never handed to the non-strict mode. The nodes publish their modes in
+ * their rows; a row without `stance` is from an earlier release.
  */
 export class RoleMode {
   /** Set while the role is strict. */
@@ -71,6 +75,10 @@ export class RoleMode {
     return true;
   }
 
+  /**
+   * Continues or ends strict mode. `isAgreed`: all present nodes request the other mode. `mayBegin`: in addition, no
+   * absent node may have records or has objected recently.
+   */
   #tickStrict(ledger: RegistryLedger, isAgreed: boolean, mayBegin: boolean, now: MonotonicMs): void {
     ledger.tick(now);
     this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);

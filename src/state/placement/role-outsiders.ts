@@ -19,7 +19,10 @@ export interface RoleOutsidersDeps {
   readonly isOutside: (node: string) => boolean;
 }
 
-/** The state of the query to one member. `ends` is its response. */
+/**
+ * The state of the query to one member. `ends` is its response, by slot. `askAtMs` is the time of the next attempt; it
+ * is infinite while one is running, and after one has succeeded.
+ */
 interface Query {
   readonly sinceMs: number;
   askAtMs: number;
@@ -39,8 +42,13 @@ const retryMs = 200;
 const cacheMs = 5000;
 
 /**
- * Queries the outsiders of a role (members with a data directory that have not joined it) for the newest change of each
- * slot. It does so lazily, only while a slot needs their responses.
+ * Keeps a node from taking over strict keys with outdated records while newer ones are on another member's disk. The
+ * *outsiders* of a role (one kind of keys) are the members with a data directory that have not joined it, for example
+ * because they restarted with another program.
+ *
+ * This class queries them for the *end* of each slot (group of keys): its newest change, as the counter of the owner's
+ * term and the change's number, or `[0, 0]` if there is none. It does so lazily, only while a takeover needs their
+ * responses.
  */
 export class RoleOutsiders implements Outsiders {
   readonly #deps: RoleOutsidersDeps;

@@ -7,11 +7,19 @@ import type { RoleContext } from './machine/role-context.js';
 import type { RolePhase } from './placement-rows.js';
 import type { RoleView } from './role-view.js';
 
-/** Decides when a node that joined a role is given slots, and which nodes it must wait for after a restart. */
+/**
+ * Decides when a node that has joined a role (one kind of keys) is given slots (groups of those keys), and which nodes
+ * it must wait for after a restart because they may have newer records. `HostedRole` calls it at each tick, and
+ * publishes the resulting phase:
+ *
+ * - `new`: the node ranks last, so it gets slots only if no other node is settled.
+ * - `settled`: it gets its share of the slots.
+ * - `leaving`: it gives its slots up, because it is stopping, or because it *stands by* with a failing disk.
+ */
 export class RolePhases {
   /**
-   * The nodes recorded in the data directory that have not returned after a restart of all nodes. See
-   * `PlacedRole.missingNodes`.
+   * The nodes recorded in the data directory that have not returned after a restart of all nodes. They may have newer
+   * records of any slot.
    */
   missingNodes: readonly string[] = [];
   readonly #context: RoleContext;
@@ -50,8 +58,9 @@ export class RolePhases {
    * Returns the next phase of this node. A new node gets slots only when it has served for a while, so that one which
    * fails right away moves nothing. The first nodes need not wait.
    *
-   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and holds
-   * replicas only if no other node can.
+   * `isAvoided` is true for a degraded node that the others can do without. It counts as new, which nodes of all
+   * releases rank last. So it hands its slots over, and holds replicas only if no other node can. The same applies to a
+   * node of a strict role (one with a `ledger`) while it has no registry session.
    */
   next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;

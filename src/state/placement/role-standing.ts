@@ -3,8 +3,10 @@ import type { Standing } from './machine/record-union.js';
 import type { RoleRow } from './placement-rows.js';
 
 /**
- * Determines whether this node is on the majority side of its role. The result outlasts a partition, so that the merge
- * afterwards can use it.
+ * Determines this node's *standing*: whether it sees a `majority` or a `minority` of the nodes that share a role (one
+ * kind of keys), or is `alone` because it has never met one. When both sides of a partition have changed a record, the
+ * merge prefers the majority's version. So the standing outlasts the partition: it returns to `majority` only after
+ * `steadyMs`.
  */
 export class RoleStanding {
   #standing: Standing = 'unknown';

@@ -5,8 +5,10 @@ import type { SharedTable } from '../../cluster/table/api.js';
 import { ownedKey, readCounters, readRoleRow, roleKey, type RoleRow, slotsPerRow } from './placement-rows.js';
 
 /**
- * This node's view of one role, built from the other nodes' rows in the placement table: who has joined, and who owns
- * which slot.
+ * This node's view of one role, built from the other nodes' rows in the shared table `placement`: who has joined it,
+ * and who owns which slot. A *role* is one kind of keys, such as the objects of one type, and a *slot* is a group of
+ * its keys with one owner. `NodePlacement` keeps the view up to date, and uses it to route calls even if this node has
+ * not joined the role.
  */
 export class RoleView {
   readonly name: string;
@@ -46,6 +48,10 @@ export class RoleView {
     }
   }
 
+  /**
+   * Applies a node's row for the role; `undefined` if the row was removed. A node is compatible if it has as many
+   * slots, and either has the same mode or can change it, which a `stance` in its row shows.
+   */
   setNode(node: string, value: Uint8Array | undefined): void {
     const row = value === undefined ? undefined : readRoleRow(value);
     if (row?.slots === this.slots && (row.stance !== undefined || row.strict === (this.strict ?? row.strict))) {
@@ -57,6 +63,7 @@ export class RoleView {
     if (value !== undefined) this.mismatched.set(node, row?.slots === this.slots ? row : undefined);
   }
 
+  /** Applies the row that says which of `slotsPerRow` slots a node owns. `part` is the index of that row. */
   setOwned(node: string, part: number, value: Uint8Array | undefined): void {
     if (!this.mismatched.has(node)) this.directory.set(node, part * slotsPerRow, readCounters(value));
   }

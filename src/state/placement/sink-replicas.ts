@@ -18,6 +18,7 @@ export interface SinkReplicasDeps {
     holdReplicas(role: SinkRole): boolean;
     findReplicaOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
+  /** True if this node's data directory already has the role. */
   readonly isStored: (role: string) => boolean;
 }
 
@@ -28,9 +29,13 @@ const checkIntervalMs = 100;
 const unlistMs = 5000;
 
 /**
- * Makes this node hold replicas for rules that run on too few other nodes, so that their acknowledgements stand for two
- * disks. The replicas stay when such a rule is no longer listed, because its only node may have been declared lost.
- * They are erased when the rule is deleted.
+ * Makes this node hold replicas for rules that run on too few other nodes, so that a report which such a rule
+ * acknowledges is on two disks. It runs on nodes with the option `copies`.
+ *
+ * A *sink* is a consumer, here a rule, for which the acknowledgement of a device's report waits. `sinks` lists those of
+ * the cluster, each with its nodes and with the placement *roles* (sets of keys) that hold its state. This node joins
+ * those roles as a replica only. The replicas stay when a rule is no longer listed, because its only node may have been
+ * declared lost. They are erased when the rule is deleted.
  */
 export class SinkReplicas {
   readonly #deps: SinkReplicasDeps;
@@ -117,6 +122,7 @@ export class SinkReplicas {
     }
   }
 
+  /** Erases this node's replicas of a sink's roles, except those named in `staying`. */
   #drop(id: string, staying: readonly string[]): void {
     const { placement, logger } = this.#deps;
     for (const role of this.#replicatedRoles.get(id) ?? []) {

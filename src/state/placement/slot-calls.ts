@@ -17,18 +17,19 @@ export interface SlotCallsDeps {
 }
 
 /**
- * Runs the calls that arrive at this node for the keys of one role. `HostedRole` passes them in, along with the state
- * machine's effects `drain`, `flush` and `resume`.
+ * Runs the calls that arrive at this node for the keys of one role, such as the objects of one type. The keys are
+ * grouped into *slots*, each with one owner node. The handler belongs to the *module*, the code that defines the role.
+ * `HostedRole` passes the calls in, along with the state machine's effects `drain`, `flush` and `resume`.
  *
  * A call runs if this node is serving its slot. It is held back if the node will serve the slot soon, or is draining it
  * for a handover. Otherwise it is redirected to the owner. A draining slot is reported as drained once none of its
- * calls is running. Large held calls are released over several turns, so that they do not block the event loop.
+ * calls is running. Large held calls are released over several turns of the event loop, so that they do not block it.
  *
  * Invariants:
  * - The calls of a slot start in the order of their arrival.
- * - A response waits until everything that it could reveal is confirmed, and so does an error of a handler that has
- *   run.
- * - The result of a call is applied only in the term in which the call started.
+ * - A response waits until everything that it could reveal is *confirmed*, which means replicated so that it survives a
+ *   failover. So does an error of a handler that has run.
+ * - The result of a call is applied only in the *term*, the period of ownership, in which the call started.
  */
 export class SlotCalls {
   readonly #deps: SlotCallsDeps;
@@ -153,8 +154,9 @@ export class SlotCalls {
   }
 
   /**
-   * Implements `PlacedRole.holdBack`. The module's queued calls are not held back while another call is running,
-   * because it may be waiting for one of them.
+   * Called by a module that has `calls` calls in a queue of its own. Returns true if it must not start them, because
+   * the slot is being handed over; `resume` is called when that is decided. They are not held back while another call
+   * is running, because it may be waiting for one of them.
    */
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;

@@ -27,8 +27,11 @@ interface PendingSlot {
 }
 
 /**
- * Buffers the changes that calls make in one turn of the event loop, and applies them together at its end. A record
- * that ten calls changed is written and replicated once, with its newest value.
+ * Buffers the changes that calls make in one turn of the event loop, and passes them to the state machine together at
+ * its end. A record that ten calls changed is written and replicated once, with its newest value.
+ *
+ * The buffer is kept by *slot*, a group of keys that this node owns and replicates as a unit. A change is *confirmed*
+ * when enough replicas have stored it; until then a failover can roll it back, so responses wait.
  */
 export class SlotChanges {
   readonly #machine: RoleMachine;
@@ -36,7 +39,10 @@ export class SlotChanges {
   readonly #pending: (PendingSlot | undefined)[];
   /** The slots that got pending changes in this turn. */
   #slots: number[] = [];
-  /** The buffered changes of `PlacedRole.writeUnconfirmed`, by slot and key. */
+  /**
+   * The buffered changes of `PlacedRole.writeUnconfirmed`, by slot and key. Nothing waits for them, so they stay here
+   * until the next flush, beyond the end of the turn.
+   */
   readonly #unconfirmed = new Map<number, Map<string, KeyChange>>();
 
   constructor(machine: RoleMachine, clock: Clock) {

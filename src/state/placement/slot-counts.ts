@@ -1,3 +1,7 @@
+/**
+ * Statistics and iteration over the slots of one role, for `HostedRole`. A role is one kind of keys, and a slot is a
+ * group of its keys with one owner node.
+ */
 import { internalKeyPrefix } from './stored-responses.js';
 import type { RecordTest, RoleInfo } from './api.js';
 import { isComplete } from './machine/confirmations.js';
@@ -7,7 +11,11 @@ import type { SlotState } from './machine/slot-state.js';
 /** The part of `RoleInfo` that is cheap enough for metrics. */
 export type SlotCounts = Omit<RoleInfo, 'records' | 'kept' | 'waiting'>;
 
-/** Counts the slots of a role on this node by their state. */
+/**
+ * Counts the slots of a role that this node owns (`owned`) or replicates for another owner (`copies`). Of the owned
+ * ones, `incomplete` have too few in-sync replicas, `partial` began without the records of their last owner, and
+ * `moving` belong on another node.
+ */
 export function countSlots(role: string, context: RoleContext): SlotCounts {
   const counts = { owned: 0, incomplete: 0, partial: 0, copies: 0, moving: 0 };
   for (const { index, ownership, following } of context.slots) {

@@ -1,3 +1,8 @@
+/**
+ * Wires placement into a node; `feature.ts` loads this file on first use. Placement gives each key an owner node and
+ * replicas. A *role* is one kind of keys, such as the objects of one type, and a *slot* is a group of them that moves
+ * between nodes as a whole.
+ */
 import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
 import type { Placement } from './api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';

@@ -30,10 +30,14 @@ interface StoredResponse {
   readonly answer: Uint8Array;
 }
 
-/** A pending change of a record's responses: the stored ones, plus those added in this turn. */
+/** A pending change of a record's responses: the stored ones, plus those added in this turn of the event loop. */
 export class ResponsesChange implements RecordChange {
   readonly #responses: StoredResponse[];
   readonly #wallMs: number;
+  /**
+   * For each caller, the lowest number among its open calls. It will not resend earlier calls, so their responses are
+   * dropped.
+   */
   readonly #oldestOpen = new Map<string, number>();
 
   constructor(stored: Uint8Array | undefined, wallMs: number) {

@@ -4,7 +4,11 @@ import type { RegistryProvider } from './api/registry-backend.js';
 import { type storeFields, storeTypes } from './store-options.js';
 import type { Certificates } from '../../io/tls/tls-options.js';
 
-/** Returns the provider of the selected store, which loads its code on first use. Throws `invalid-options`. */
+/**
+ * Selects the external store that holds the registry (etcd, ZooKeeper, MySQL or PostgreSQL) from the node's options.
+ * Returns its provider, which loads its code on first use, or `undefined` for the embedded registry. Throws
+ * `invalid-options`.
+ */
 export function findStore(options: Resolved<typeof storeFields>): RegistryProvider | undefined {
   const given = storeTypes.filter((name) => options[name] !== undefined);
   if (options.type === undefined && given.length > 1) throw missing('type', `one of ${given.join(', ')}`);

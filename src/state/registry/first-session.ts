@@ -9,8 +9,9 @@ import type { ResolvedRegistryOptions } from './options.js';
 const retryMs = 250;
 
 /**
- * Waits for the first session while a node starts, as the option `onUnreachable` specifies. Returns early if the node
- * is stopped.
+ * Waits for the node's first registry session at startup. The option `onUnreachable` says what happens if the registry
+ * cannot be reached: `continue` starts without it, `wait` retries without a limit, and `fail` throws `unavailable`
+ * after `timeoutMs`. Returns early if the node is stopped.
  */
 export async function awaitFirstSession(
   registry: Registry,

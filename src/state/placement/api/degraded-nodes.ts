@@ -31,9 +31,12 @@ const causeMessages: Readonly<Record<DegradationCause, { readonly fault: string;
 };
 
 /**
- * Tracks the degraded nodes: those that work, but would delay everybody who waits for them. Each node judges itself,
- * and publishes the result in a row of the placement table. The row is only a hint for the choice of replicas. No
- * guarantee about data depends on it, so it may be late, wrong, or unknown to an earlier release.
+ * Tracks the degraded nodes: those that work, but would delay everybody who waits for them, because they have a slow
+ * disk or were just partitioned. Placement and streams then prefer other nodes as replicas.
+ *
+ * Each node judges itself, and publishes the result in a row of the shared table `placement`. The row is only a hint
+ * for the choice of replicas. No guarantee about data depends on it, so it may be late, wrong, or unknown to an earlier
+ * release.
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;
@@ -77,7 +80,10 @@ export class DegradedNodes {
     return this.#own.cause === undefined ? names : [...names, self];
   }
 
-  /** The degraded nodes among the possible replicas, if the others can do without them. See `chooseAvoided`. */
+  /**
+   * The degraded nodes among the possible replicas. Empty unless the healthy ones are a majority and are still spread
+   * over hosts and zones.
+   */
   findAvoided(listReplicas: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return nobody;
@@ -87,8 +93,9 @@ export class DegradedNodes {
   }
 
   /**
-   * True if another node should hand over its data, but cannot because it is silent. Either it is degraded, or only
-   * gossip reaches it, so that its row cannot arrive. A node that is merely blocked is neither.
+   * True if another node should hand over its data, but cannot because its link is silent. That applies if it is
+   * degraded, or if gossip still reaches it while the link has long been stuck, so that its `degraded` row cannot
+   * arrive. It does not apply to a node whose process is merely blocked.
    */
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;

@@ -10,9 +10,14 @@ const deletionsPerStep = 2000;
 const movedBytesPerWrite = 262_144;
 
 /**
- * Retains the records that rules and receivers have discarded, during the grace period in which a rollback can restore
- * them. An ended role leaves its tables as a killed node would, so a rollback works like a restart. Records that a
- * changed rule or a new role of the same name replaces are moved to separate tables.
+ * Makes it possible to undo the deletion or change of a rule or an alarm receiver together with its state. Such a
+ * resource keeps its state in placement *roles* (sets of keys), each stored as tables of the state store. The *head
+ * table* of a role has its metadata.
+ *
+ * Discarded records are retained during the grace period in which a rollback can restore them. A `revision` identifies
+ * the change of the resources that discarded them. An ended role leaves its tables as a killed node would, with a mark
+ * in the head table, so a rollback works like a restart. Records that a changed rule or a new role of the same name
+ * replaces are moved to tables whose names begin with `spared/`.
  */
 export class RetainedRecords {
   readonly #state: StateStore;

@@ -1,3 +1,8 @@
+/**
+ * Helps features find and delete what a tenant has left in placement. A *role* is one kind of keys, such as the state
+ * of one rule, and its keys are grouped into *slots* with one owner node each. A strict role also has *claims* in the
+ * registry, which name the owner of each slot.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
@@ -10,7 +15,8 @@ import { headTableOf, listRoleTables } from './stored-roles.js';
 
 /**
  * Reports to a search for tenant data the roles that belong to a tenant as a whole: their records on this node, and
- * their keys in the registry.
+ * their keys in the registry. `what` describes them in the result. `tenantOf` returns the tenant of a role, if it has
+ * one.
  */
 export async function searchRoles(
   host: FeatureHost,
@@ -49,8 +55,8 @@ export function* readStoredRecords({ storage }: FeatureHost, role: string): Gene
 }
 
 /**
- * Marks a search as uncertain if a slot of the role has no owner. Each node searches the slots that it owns, so no node
- * searches that one.
+ * Marks a search as incomplete if a slot of the role has no owner. Each node searches the slots that it owns, so no
+ * node searches that one. Owners are looked up by key, so this tries keys until it has found one for each slot.
  */
 export function reportUnowned(host: FeatureHost, search: TenantSearch, role: PlacedRole): void {
   const running = host.find(placement)?.placement;

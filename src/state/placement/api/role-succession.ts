@@ -13,8 +13,10 @@ const roundTripMsMax = 1000;
 const joinMsMax = 5000;
 
 /**
- * Finds successors for the last nodes of a role that any node can join. Nodes that do not use the role stay out of it
- * until a successor is needed.
+ * Keeps shared data from being lost when the last nodes that hold it shut down. The data is a placement *role* (a set
+ * of keys) that any node can join, but nodes that do not use it stay out. A stopping node therefore publishes a request
+ * in the shared table, and the other nodes then join the role as its *successors*, to which it can hand the records
+ * over.
  */
 export class RoleSuccession {
   readonly #table: SharedTable;

@@ -1,3 +1,8 @@
+/**
+ * Lets features check whether a placement role is in use, on this node's disk or on other nodes, without loading
+ * placement. A *role* is one kind of keys, which are grouped into *slots*. In the state store, each slot has tables of
+ * records, and a *head* that says which changes they contain.
+ */
 import type { SharedTable } from '../../../cluster/table/api.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { StateStore } from '../../../io/storage/state-store.js';

@@ -5,12 +5,17 @@ import type { Takeover, SlotState } from './slot-state.js';
 import { isReplica } from './strict-ledger.js';
 
 /**
- * Finds the listed replicas that a takeover of a strict slot must wait for, because they may have more confirmed
- * changes than those that have responded. A disk does not show that it was restored from a backup. So replicas that
- * have restarted are compared with every replica that is running, and one replica of three does not continue alone.
+ * Protects a strict slot (a group of keys that must lose no confirmed change) from continuing on a replica that was
+ * restored from a backup. `Takeovers` calls it before this node becomes the owner. It returns the replicas listed in
+ * the registry that the takeover must wait for, because they may have more confirmed changes than those that have
+ * responded. `all` has this node and each node that responded, with the history of its records.
  *
- * One of two does, or else three nodes that stopped in turn would need exactly the last two. That is safe among three
- * voters: a restored voter must be wiped, so the registry has no majority while the other replica is down.
+ * A disk does not show that it was restored. So replicas that have restarted are compared with every replica that is
+ * running, including *outsiders*, which have not joined the role. One replica of three does not continue alone.
+ *
+ * One replica of two does continue, or else three nodes that stopped in turn would need exactly the last two. That is
+ * safe if the registry has three voters: a restored voter must be wiped, so the registry has no majority while the
+ * other replica is down.
  */
 export function findAwaitedReplicas(
   { self, view, peers, outsiders, now }: RoleContext,
@@ -21,8 +26,8 @@ export function findAwaitedReplicas(
   if (entry?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = entry;
   const responded = all.filter(([node, history]) => isReplica(entry, node, history));
-  // A replica is up to date if it has not restarted since it was listed, or has a later term. Such a term began with
-  // all confirmed changes, and has confirmed none.
+  // A replica is up to date if it has not restarted since it was listed, or has records of a later term (period of
+  // ownership) than the list. Such a term began with all confirmed changes, and has confirmed none.
   const isUpToDate = ([node, { newest }]: Source): boolean =>
     view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
   if (responded.length === 0 || responded.some(isUpToDate)) return [];

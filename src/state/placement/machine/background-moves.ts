@@ -2,9 +2,12 @@ import type { RoleContext } from './role-context.js';
 import type { SlotState } from './slot-state.js';
 
 /**
- * Gives background slots (see `RoleContext.isBackground`) their new follower or owner in batches after the nodes have
- * changed. Their messages share a channel with leases and changes. Behind thousands of them, a node that is short of
- * CPU would get no lease in time, and respond to no call. Ticks skip the slots that are waiting for a batch.
+ * Gives background slots their new follower or owner in batches, after nodes have joined or left. A *slot* is a group
+ * of keys with one owner node. A *background* slot is one of thousands of empty ones that no call is waiting for.
+ *
+ * Their messages share a channel with leases and changes. Behind thousands of them, a node that is short of CPU would
+ * get no lease in time, and respond to no call. `RoleMachine` therefore adds such slots here, and its ticks skip them
+ * until their batch begins.
  */
 export class BackgroundMoves {
   readonly #context: RoleContext;
@@ -19,7 +22,10 @@ export class BackgroundMoves {
    */
   #isStuck = false;
 
-  /** `reconcile` is called for a slot when its batch begins. */
+  /**
+   * `reconcile` takes the next step towards the right owner and followers. It is called for a slot when its batch
+   * begins.
+   */
   constructor(context: RoleContext, reconcile: (slot: SlotState) => void) {
     this.#context = context;
     this.#reconcile = reconcile;

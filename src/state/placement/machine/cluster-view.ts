@@ -6,8 +6,11 @@ import type { Term } from './term.js';
 
 /**
  * The nodes that take part in placement, as this node sees them and as they see each other, and the leases that this
- * node has granted them. A new owner needs the promise of every node in its own view and in the views of those that
- * respond, because a node that only one of them still sees may be the owner.
+ * node has granted them. Both keep a slot (a group of keys) from getting two owners.
+ *
+ * A node is *present* while this one sees it as alive or suspect. A new owner needs the *promise* (consent) of every
+ * node in its own view and in the views of those that respond, because a node that only one of them still sees may be
+ * the owner. A *lease* is this node's assurance to an owner that it will give no such promise for a short time.
  */
 export class ClusterView {
   readonly self: NodeId;
@@ -106,8 +109,8 @@ export class ClusterView {
   }
 
   /**
-   * True if the owner of a term is gone, and holds no replica lease from this node, not even one from before this
-   * node's restart. If the owner returns, its next lease reveals the interruption.
+   * True if the owner of a term (a period of ownership) is gone, and holds no lease for strict slots from this node,
+   * not even one from before this node's restart. If the owner returns, its next lease reveals the interruption.
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;

@@ -1,3 +1,11 @@
+/**
+ * Decides when the owner of a slot (a group of keys) may treat a change as *confirmed*: stored on itself and on enough
+ * followers to survive a failover. The changes of a slot are numbered, and a follower's `held` is the last number that
+ * it has acknowledged. -1 means none, here and in the results below.
+ *
+ * In a *strict* role the registry lists the replicas that may take over, so all of them must have the change. `listed`
+ * are the followers in that list, and `proposed` those in a new list that is being written.
+ */
 import { invariant } from '../../../base/assert.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';

@@ -6,10 +6,11 @@ export type DegradationCause = 'slow-disk' | 'cut-off';
 
 /** The measurements by which a node judges itself. */
 export interface Symptoms {
-  /** A running count of slow fsyncs, see `DiskSpeed`. */
+  /** A running count of slow fsyncs. It grows only while most recent fsyncs are slow. */
   readonly slowSyncs: number;
+  /** The mean duration of recent fsyncs. */
   readonly syncMs: number;
-  /** The fsync times that the other nodes with a disk have announced, see `chooseAnnouncedMs`. */
+  /** The fsync times that the other nodes with a disk have announced; 0 for a fast disk. */
   readonly listPeerSyncsMs: () => readonly number[];
   /** For each linked peer, the time since bytes were last received from it. */
   readonly silencesMs: readonly number[];
@@ -35,8 +36,9 @@ const announcedMsMin = 25;
 const recovery: Backoff = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
 /**
- * Decides whether this node is degraded. If a problem returns within 20 minutes, the node must stay healthy for twice
- * as long as before.
+ * Decides whether this node is *degraded*: it works, but has a slow disk or was just cut off from all peers, so that
+ * the others should not wait for it as a replica. `DegradedNodes` feeds it with measurements and publishes the result.
+ * If a problem returns within 20 minutes, the node must stay healthy for twice as long as before.
  */
 export class Degradation {
   /** Set while the node is degraded. */

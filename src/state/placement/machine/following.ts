@@ -6,9 +6,14 @@ import type { Following, IncomingTransfer, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
 /**
- * The follower's side of replication: receives a slot's records and changes from its owner, and acknowledges them once
- * they are stored. A follower keeps its old records until it has all of the new ones, because the owner can die during
- * the transfer.
+ * The follower's side of replication for *slots*, the groups of keys that placement assigns to an owner node.
+ * `RoleMachine` passes it the messages, and `Replicator` is the owner's side.
+ *
+ * The owner sends `follow` with its *term* (period of ownership) and a number for this *attempt*. The follower responds
+ * with `holding`, which carries its *history*: a summary of the changes that it has. It then receives the records in
+ * chunks, and from then on each change, and acknowledges them with `held` once they are stored.
+ *
+ * A follower keeps its old records until it has all of the new ones, because the owner can die during the transfer.
  */
 export class Followings {
   readonly #context: RoleContext;
@@ -88,8 +93,9 @@ export class Followings {
   }
 
   /**
-   * Reports this node's history to the owner with `holding`. A follower repeats that rarely, in case the owner has
-   * chosen another node and its `forget` was lost.
+   * Reports this node's history to the owner with `holding`, so that the owner can collect the records or let this node
+   * delete them. Attempt 0 says that this node is not a follower. A follower repeats the report rarely, in case the
+   * owner has chosen another node and its `forget` was lost.
    */
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
@@ -102,8 +108,9 @@ export class Followings {
   }
 
   /**
-   * The interval between offers of a node that is not a follower. It is longer for background slots, because a node
-   * that has returned has thousands of them to offer. Only a leaving node waits for the responses.
+   * The interval between offers of a node that is not a follower. It is longer for background slots (empty ones that no
+   * call waits for), because a node that has returned has thousands of them to offer. Only a leaving node waits for the
+   * responses.
    */
   #offerPauseMs(slot: SlotState): number {
     const { limits, ranking, self } = this.#context;

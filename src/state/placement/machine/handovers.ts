@@ -7,15 +7,19 @@ import type { Handover, Ownership, SlotState } from './slot-state.js';
 interface HandoverQueue {
   /** Slots that hold their calls back until the next owner sends `ask`, with the time when their handover began. */
   readonly running: Map<SlotState, number>;
-  /** Slots whose next owner is in sync, and that wait for a place in `running`. */
+  /** Slots whose next owner is in sync, and that wait until `running` is below its limit. */
   readonly ready: Set<SlotState>;
 }
 
 /**
- * Hands slots over to the nodes that should own them. First the next owner becomes an in-sync follower. Then new calls
- * are held back, running ones end, and the owner releases the slot and sends `take`, so that the next owner starts its
- * takeover. A slot of which other nodes have unknown records goes through the same steps, but returns to this node in a
- * new term.
+ * Hands slots (groups of keys) over to the nodes that should own them, when a node has joined or this one is leaving.
+ * `RoleMachine` calls it for owned slots.
+ *
+ * First the next owner becomes an in-sync follower. Then new calls are held back, running ones end, and the owner
+ * releases the slot and sends `take`. The next owner then starts its takeover, by sending `ask` to all nodes.
+ *
+ * A slot of which other nodes have unknown records goes through the same steps, but returns to this node in a new
+ * *term* (period of ownership), whose takeover collects them. The handover's `to` is then `undefined`.
  */
 export class Handovers {
   readonly #context: RoleContext;
@@ -57,14 +61,18 @@ export class Handovers {
   }
 
   /**
-   * Frees the slot's place for another handover. Called when the next owner sends `ask`, or the handover has failed.
+   * Removes the slot from the running handovers, so that another can start. Called when the next owner sends `ask`, or
+   * the handover has failed.
    */
   ended(slot: SlotState): void {
     if (this.#nonEmpty.running.delete(slot)) this.#startReady(this.#nonEmpty);
     if (this.#empty.running.delete(slot)) this.#startReady(this.#empty);
   }
 
-  /** Frees the places of slow handovers, so that a long call or a lost `take` does not delay the other slots. */
+  /**
+   * Stops counting slow handovers against the limit, so that a long call or a lost `take` does not delay the other
+   * slots.
+   */
   tick(): void {
     const { now, limits } = this.#context;
     for (const { running } of [this.#nonEmpty, this.#empty]) {

@@ -1,3 +1,8 @@
+/**
+ * A version vector for a *slot*, a group of keys that placement replicates as a unit. A *term* is one period in which
+ * one node owns the slot, and the changes of each term are numbered from 1. Nodes compare histories to find out who has
+ * the newest records, and whether they must be merged.
+ */
 import type { NodeId } from '../../../base/ids.js';
 import { compareTerms, type Term, type Version } from './term.js';
 
@@ -23,7 +28,7 @@ export class History {
     return this.entries.at(-1);
   }
 
-  /** True for the records of a corrupt data directory, see `corruptHistory`. */
+  /** True for the records of a corrupt data directory, whose history has only a term with the counter 0. */
   get isDamaged(): boolean {
     return this.newest?.term.counter === 0;
   }

@@ -1,8 +1,9 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * The lease under which a node serves its slots. Another node grants it by confirming that it still sees this one. For
- * `leaseMs` from when the request was sent, no other node can take the slots over: a new owner needs the promise of the
+ * The lease under which a node serves its slots, the groups of keys that it owns. It keeps a node that was paused or
+ * cut off from responding with stale state. Another node grants it by confirming that it still sees this one. For
+ * `leaseMs` from when the request was sent, no other node can take the slots over: a new owner needs the consent of the
  * grantor, which waits until the leases that it granted have expired.
  *
  * - `valid`: the owner may respond.
@@ -12,7 +13,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
  * - `over`: the node releases its slots.
  */
 export class Lease {
-  /** When the newest request that was granted was sent. The lease counts from then. */
+  /** When the newest request that was granted was sent. The lease counts from then. `-Infinity` makes it `over`. */
   #heldFrom: number;
   #isAlone = false;
   #grantor: string | undefined;
@@ -32,8 +33,8 @@ export class Lease {
   }
 
   /**
-   * Begins a lease request, and returns its number and the nodes to send it to. That is only the last grantor, or all
-   * present nodes if the lease is older than `lateMs`.
+   * Begins a lease request, and returns its number (`question`) and the nodes to send it to. That is only the last
+   * grantor, or all present nodes if the lease is older than `lateMs`.
    */
   request(
     now: MonotonicMs,

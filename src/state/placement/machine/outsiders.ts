@@ -2,13 +2,18 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import type { SlotEnd } from '../data-directory-contract.js';
 import type { Source } from './slot-sources.js';
 
-/** The newest change of a slot on each outsider; `undefined` for one that has not responded. */
+/**
+ * The newest change of a slot on each outsider, as the counter of the owner's term and the change's number; `undefined`
+ * for an outsider that has not responded.
+ */
 export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
 
 /**
- * Queries the outsiders of a role: the live members with a data directory that have not joined it. Their promises say
- * nothing about their disks, and the records of the others may be too old to name them. So they are queried for a
- * strict slot whose replicas are unknown to the registry, or have all restarted.
+ * Queries the *outsiders* of a role (one kind of keys): the live members with a data directory that have not joined it.
+ * One of them may have the newest records of a slot (a group of those keys) from an earlier run. A takeover would not
+ * notice: an outsider consents to it without reading its disk, and the records of the other nodes may be too old to
+ * name it. So outsiders are queried for a strict slot whose replicas are unknown to the registry, or have all
+ * restarted.
  */
 export interface Outsiders {
   /** True while a response is probably still in flight. */
@@ -16,7 +21,9 @@ export interface Outsiders {
   endsOf(slot: number, now: MonotonicMs): OutsideEnds;
 }
 
-/** The outsiders that may have later changes than the chosen nodes. */
+/**
+ * The outsiders that may have later changes than the nodes from which the new owner would take the records (`chosen`).
+ */
 export function findAhead(outside: OutsideEnds, chosen: readonly Source[]): readonly string[] {
   const isReached = ([counter, last]: SlotEnd): boolean =>
     chosen.some(([, { newest }]) => ((newest?.term.counter ?? 0) - counter || (newest?.last ?? 0) - last) >= 0);

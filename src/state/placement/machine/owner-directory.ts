@@ -4,7 +4,11 @@ export interface KnownOwner {
   readonly counter: number;
 }
 
-/** The owners of the slots of a role, according to the other nodes' rows in the placement table. */
+/**
+ * Records which other node owns each slot (group of keys) of a role, so that calls can be routed and slots without an
+ * owner are noticed. `RoleView` fills it from the nodes' rows in the shared table `placement`. Each period of ownership
+ * is a *term* with a counter; of two nodes that both list a slot, the one with the higher counter is the owner.
+ */
 export class OwnerDirectory {
   /** Incremented with each update of the directory. */
   revision = 0;

@@ -1,3 +1,11 @@
+/**
+ * Tracks which records were written without knowledge of earlier ones, so that they lose in a merge when the earlier
+ * ones return.
+ *
+ * A *term* is one period in which a node owns a slot (a group of keys), and a *history* lists the terms whose changes a
+ * node has. A term is *partial* if its owner began without the records of the last one, for example because both
+ * replicas were down. Later terms inherit the mark until a node supplies those records.
+ */
 import { compareNewest, type History } from './history.js';
 import { compareTerms, isPartialTerm, type Term } from './term.js';
 

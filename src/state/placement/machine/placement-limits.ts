@@ -1,4 +1,9 @@
-/** Timeouts and size limits of the placement state machine. */
+/**
+ * Timeouts and size limits of the placement state machine. It assigns each *slot* (a group of keys) an owner node, and
+ * *followers* that replicate it. In a *takeover*, a node sends `ask` to all others and becomes the owner once they have
+ * promised to accept it. In a *handover*, the owner passes a slot on voluntarily. A *background* slot is one of
+ * thousands of empty ones that no call is waiting for.
+ */
 export interface PlacementLimits {
   /** Interval at which a node repeats `ask` to nodes that have not promised. */
   readonly askAgainMs: number;
@@ -30,8 +35,8 @@ export interface PlacementLimits {
   /** Max slots that an owner hands over concurrently. */
   readonly handoversMax: number;
   /**
-   * Max concurrent handovers of slots without records, unless each needs a claim. They share messages and disk writes,
-   * and hold up no call.
+   * Max concurrent handovers of slots without records, unless the role is strict, where each needs a write to the
+   * registry. They share messages and disk writes, and hold up no call.
    */
   readonly emptyHandoversMax: number;
   /**
@@ -81,7 +86,10 @@ export const placementLimits: PlacementLimits = {
   waitingMax: 65_536,
 };
 
-/** The limits for a cluster that is slow as a whole, see `ReplicaLeases.slowdown`. */
+/**
+ * The limits for a cluster that is slow as a whole. `slowdown`, from 1 to 10, is the factor by which retries and
+ * timeouts are lengthened.
+ */
 export function toSlowLimits(slowdown: number): PlacementLimits {
   const { askAgainMs, askBehindMs, silentMs, restartMs, offerMs } = placementLimits;
   return {

@@ -22,18 +22,21 @@ export interface PlacementEffects {
 }
 
 /**
- * The node-level state machine of placement, driven by `NodePlacement`. It holds what all roles share, and dispatches
- * slot messages and ticks to each role's `RoleMachine`. It reads no clock and does no I/O.
+ * The node-level state machine of placement, driven by `NodePlacement`. A *role* is one kind of keys, and its keys are
+ * grouped into *slots* with one owner node each. This class holds what all roles share, and dispatches slot messages
+ * and ticks to each role's `RoleMachine`. It reads no clock and does no I/O.
  *
- * Its own job is leases. It grants them to the nodes that it sees (`ClusterView`), and requests its own every
- * `leaseRequestMs`. One request serves two purposes: any node's grant renews the node's `Lease` for the roles that are not
- * strict, and each node's grant renews its entry in `ReplicaLeases` for the strict ones. When all roles are idle,
- * `rest` lets the driver tick less often.
+ * Its own job is *leases*: short-lived assurances from other nodes that nobody has taken this node's slots over. It
+ * grants them to the nodes that it sees (`ClusterView`), and requests its own every `leaseRequestMs`. One request
+ * serves two purposes: any node's grant renews the node's `Lease` for the roles that are not strict, and each node's
+ * grant renews its entry in `ReplicaLeases` for the strict ones. When all roles are idle, `rest` lets the driver tick
+ * less often.
  *
  * Invariants:
  * - A lease that is over is noticed before a slot message or a new grant is handled, so the roles release their slots
  *   first.
- * - A node that sends `request` gets this node's view before the response, and again if the view changes soon afterwards.
+ * - A node that sends `ask` to take a slot over gets this node's view (the nodes that it sees) before the response, and
+ *   again if the view changes soon afterwards.
  */
 export class PlacementMachine {
   readonly view: ClusterView;
@@ -43,7 +46,7 @@ export class PlacementMachine {
   readonly #effects: PlacementEffects;
   /** Rate limit for the record transfers of all roles, so that calls and events keep their speed while slots move. */
   readonly #budget: RateLimit;
-  /** Nodes that recently sent `request`, with the time. They are notified when this node's view changes. */
+  /** Nodes that recently sent `ask`, with the time. They are notified when this node's view changes. */
   readonly #requesters = new Map<string, MonotonicMs>();
   #leaseRequestedAt = 0;
   /** Nodes that have not responded to the last lease request yet. */
@@ -162,8 +165,8 @@ export class PlacementMachine {
 
   receiveSlot(from: string, role: string, message: SlotMessage, now: MonotonicMs): void {
     this.#checkLease(now);
-    // Send the view once for all `request` messages of an item, and again for each item, because an earlier one may have
-    // been lost.
+    // Send the view once for all `ask` messages of a batch, which share `now`, and again for each batch, because an
+    // earlier one may have been lost.
     if (message.kind === 'ask' && this.#requesters.get(from) !== now) {
       this.#requesters.set(from, now);
       this.#sendView(from);
@@ -174,7 +177,7 @@ export class PlacementMachine {
   }
 
   /**
-   * Responds to `request` for a role that this node has not joined. It has no records of it, but may still have granted the
+   * Responds to `ask` for a role that this node has not joined. It has no records of it, but may still have granted the
    * old owner's lease.
    */
   #respondWithoutRole(
@@ -266,13 +269,13 @@ export interface RoleParts {
 export const tickMs = 100;
 
 /**
- * Tick interval of an idle node, unless a role needs the node's short lease. It leaves a margin of one second of a
- * replica lease.
+ * Tick interval of an idle node, unless a role needs the node's short lease. It is one second shorter than the lease of
+ * a replica.
  */
 const restMs = 500;
 
 /**
- * How long a node that sent `request` is notified of view changes. A new owner starts within this time, or sends `request`
+ * How long a node that sent `ask` is notified of view changes. A new owner starts within this time, or sends `ask`
  * again.
  */
 const requesterMs = 10_000;

@@ -1,3 +1,8 @@
+/**
+ * The protocol by which nodes agree on the owner of each *slot* (a group of keys), and replicate its records to
+ * *followers*. A *term* is one period of ownership, whose changes are numbered. A *history* summarizes which changes of
+ * which terms a node has. A *lease* assures an owner for a short time that nobody has replaced it.
+ */
 import type { History } from './history.js';
 import type { StoredRecord } from './record-memory.js';
 import type { Term } from './term.js';

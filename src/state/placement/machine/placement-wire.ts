@@ -1,6 +1,7 @@
 /**
- * Wire format of placement messages. One item on a link contains many messages; a message about a slot belongs to the
- * role that was named last.
+ * Wire format of the messages with which placement assigns and replicates *slots* (groups of keys);
+ * `placement-messages.ts` says what each means. An *item* is one batch of messages on a link. A message about a slot
+ * belongs to the *role* (kind of keys) that was named last in its item.
  *
  *     item        u8 version, messages until the end
  *     1 lease     varint question                    2 leased    varint question, varint ms
@@ -290,7 +291,10 @@ function readChanges(reader: ByteReader): readonly KeyChange[] {
   return changes;
 }
 
-/** Reads how many entries follow. More than the rest of the message can hold is malformed, so that no memory is reserved for them. */
+/**
+ * Reads how many entries follow, each of at least `entryBytesMin` bytes. A count that the rest of the item cannot hold
+ * is malformed, so that no memory is reserved for it.
+ */
 function readCount(reader: ByteReader, entryBytesMin: number): number {
   const count = reader.varint();
   if (count * entryBytesMin <= reader.remaining) return count;

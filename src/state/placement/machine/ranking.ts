@@ -16,8 +16,9 @@ export interface Candidate {
 }
 
 /**
- * The order in which nodes should own a slot, by rendezvous hashing (Thaler and Ravishankar, 1998). All nodes compute
- * the same order, and when a node joins or leaves, only its own slots move.
+ * The order in which nodes should own and replicate a slot (a group of keys), by rendezvous hashing (Thaler and
+ * Ravishankar, 1998). All nodes compute the same order without coordination, and when a node joins or leaves, only its
+ * own slots move. A ranking is for one fixed set of nodes; `RoleMachine` replaces it when they change.
  */
 export class Ranking {
   readonly #candidates: readonly (Candidate & { readonly hash: number })[];
@@ -164,6 +165,10 @@ function hashSlot(slot: number): number {
   return slotHashes[slot] ?? 0;
 }
 
+/**
+ * A higher score ranks first. The offsets exceed the hash, so settled nodes come before new ones, and replica-only
+ * nodes last.
+ */
 function scoreOf(slotHash: number, { hash, isSettled, isCopyOnly }: Candidate & { readonly hash: number }): number {
   return addHash(slotHash, hash) + (isSettled ? 2 ** 32 : 0) - (isCopyOnly === true ? 2 ** 34 : 0);
 }

@@ -35,15 +35,16 @@ export class PackedRecord implements StoredRecord {
   }
 }
 
-/** A slot as the compaction sees it: its records, and the total length of their values. */
+/** A slot (a group of keys) as the compaction sees it: its records, and the total length of their values. */
 interface RecordHolder {
   readonly contents: { readonly records: ReadonlyMap<string, PackedRecord>; readonly bytes: number };
 }
 
 /**
- * Packs the values of a role into shared blocks, because a separate array costs about 200 bytes for each value. Bytes
- * in a block never change. When half of them are garbage, the live ones are copied to new blocks, and the garbage
- * collector frees the old blocks.
+ * Holds the values of all records that this node has of one placement role, such as the state of all objects of one
+ * type. It packs them into shared blocks, because a separate array costs about 200 bytes for each value. Bytes in a
+ * block never change. When half of them are garbage, the live ones are copied to new blocks, and the garbage collector
+ * frees the old blocks.
  */
 export class RecordMemory {
   #block: Uint8Array = emptyBytes;

@@ -29,8 +29,10 @@ export function isLoneStarter(standing: Standing, all: readonly Standing[]): boo
 }
 
 /**
- * Merges the records that several nodes have of a slot after they were separated. A record that only one side changed
- * needs no decision, and one that a side has seen but no longer has was deleted there.
+ * Merges the records that several nodes have of a slot (a group of keys) after they were separated. A new owner calls
+ * `add` for each *side*, with its records and its *history*, which says which changes it has seen. A record that only
+ * one side changed needs no decision, and one that a side has seen but no longer has was deleted there. A side is
+ * *partial* if its owner began without the records of the previous one.
  *
  * Conflicting versions are retained side by side, and merged only in `finish`. A merged record is a new version, which
  * a third side that had deleted both originals would not recognize.
@@ -57,7 +59,10 @@ export class RecordUnion {
     this.#history = this.#history.join(history);
   }
 
-  /** Resolves the conflicts, and returns the merged records as the beginning of a new term. */
+  /**
+   * Resolves the conflicts, and returns the merged records as the beginning of the new owner's term (period of
+   * ownership).
+   */
   finish(term: Term, merge: MergeRecords, memory: RecordMemory): SlotContents {
     const records = new Map<string, PackedRecord>();
     const conflicts = new Map<string, readonly PackedRecord[]>();
@@ -66,7 +71,7 @@ export class RecordUnion {
       if (versions.length === 1 && versions[0] !== undefined) records.set(key, versions[0]);
       else conflicts.set(key, versions);
     }
-    // The merge counts as the first change of the term, see `History.covers`.
+    // The merge counts as the first change of the term, so that no single side appears to have all of the result.
     const contents = new SlotContents(records, this.#history.with(term, this.#sides.length > 1 ? 1 : 0));
     for (const [key, versions] of conflicts) contents.change(key, merge(key, this.#toSides(versions)), memory);
     return contents;

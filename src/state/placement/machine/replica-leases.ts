@@ -6,8 +6,8 @@ interface ReplicaLease {
   /** When the last granted request was sent. The lease counts from then. */
   heldFrom: number;
   /**
-   * Every replica on the node either began after this time, or the node has seen this one without interruption from the
-   * replica's beginning until this time.
+   * Until this time, the node cannot have let another one take the slots that it replicates now: it has either seen
+   * this node without interruption, or began to replicate them later. `-Infinity` before its first grant.
    */
   trustedAt: number;
   /** The number of requests that this node skipped, because it was idle, since the last grant. */
@@ -18,9 +18,12 @@ interface ReplicaLease {
 }
 
 /**
- * The leases that each other node has granted to this one. The owner of a strict slot serves only with a lease from
- * every listed replica. So a single replica can assure a new owner that the old one has stopped, long before its
- * session in the registry ends.
+ * The leases that each other node has granted to this one, for strict slots: groups of keys that must never have two
+ * owners. A lease is a replica's assurance that it will not help another node take over for `replicaLeaseMs`.
+ *
+ * The owner of a strict slot serves only with a lease from every replica that the registry lists. So a single replica
+ * can assure a new owner that the old one has stopped, long before its session in the registry ends. `PlacementMachine`
+ * sends the requests, and records them and the grants here.
  */
 export class ReplicaLeases {
   readonly #leases = new Map<string, ReplicaLease>();
@@ -91,7 +94,7 @@ export class ReplicaLeases {
 
   /**
    * Records a grant of a node that has seen this one for `seenMs`. Returns `broken` if it may have let another node
-   * take the slots, so that its replicas MUST begin again; `back` if the lease had lapsed.
+   * take the slots, so that its replicas MUST begin again; `back` if the lease had lapsed; and otherwise `same`.
    */
   granted(
     node: string,

@@ -1,3 +1,9 @@
+/**
+ * How the owner of a strict slot (a group of keys that must never have two owners) updates its *claim* in the registry.
+ * The claim names the owner's session and lists the in-sync replicas, which are the nodes that have every confirmed
+ * change and so may take over. `strict.listed` has the followers in that list, and `strict.proposed` those in a claim
+ * that is being written. `RoleMachine` calls these functions.
+ */
 import { invariant } from '../../../base/assert.js';
 import { isInSync, isApart, isResponsive, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
@@ -5,9 +11,10 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
 import type { SlotClaim } from './strict-ledger.js';
 
 /**
- * In a strict role, writes to the registry which nodes have every confirmed change. A failure shortens the list, but
- * never below two nodes. A replica that has begun again must be listed anew, because it may have forgotten a promise.
- * `written` is called with false if another node may have taken the slot. Returns true if the list needs no change.
+ * Writes the list of in-sync replicas if it has changed. A failure shortens the list, but never below two nodes. A
+ * follower whose replication has restarted must be listed anew, because it may have forgotten a promise to another
+ * owner. `written` is called with false if another node may have taken the slot. Returns true if the list needs no
+ * change.
  */
 export function listReplicas(
   context: RoleContext,

@@ -8,17 +8,19 @@ import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state
 import type { Transfers } from './transfers.js';
 
 /**
- * The owner's side of replication: chooses the followers of each owned slot, fills them, and sends them every change.
- * `RoleMachine` calls it, and `Followings` is the other side.
+ * The owner's side of replication for *slots*, the groups of keys that placement assigns to nodes. It chooses the
+ * followers of each owned slot, sends them its records, and then every change. A change is *confirmed* when enough of
+ * them have stored it. `RoleMachine` calls it, and `Followings` is the other side.
  *
- * A follower is `greeted` when `follow` was sent. Its `holding` response says what it has; it is then `queued` for a
- * transfer, `loading` while it gets the records, and `live` from its first `held` on. Each attempt has a number, and
- * responses to an older one are ignored. If a follower is silent, the next node in rank is added; after `restartMs` its
- * attempt starts again.
+ * A follower is `greeted` when `follow` was sent. Its `holding` response has its *history*, a summary of the changes
+ * that it has. It is then `queued` for a transfer, `loading` while it gets the records, and `live` from its first
+ * acknowledgement (`held`) on. Each attempt has a number, and responses to an older one are ignored. If a follower is
+ * silent, the next node in rank is added; after `restartMs` its attempt starts again.
  *
  * Invariants:
  * - A follower that is no longer needed stays until its replacements have all confirmed changes.
- * - A node is sent `forget` only when the records are on the owner's disk, and never while the registry may list it.
+ * - A node is sent `forget` only when the records are on the owner's disk, and never while the registry may list it as
+ *   a replica of a strict slot.
  */
 export class Replicator {
   readonly #context: RoleContext;
@@ -30,8 +32,8 @@ export class Replicator {
   }
 
   /**
-   * Starts replication for a new term. Nodes that already have the same records become the first followers, so that no
-   * change waits for a transfer.
+   * Starts replication for a new term (period of ownership). Nodes that already have the same records become the first
+   * followers, so that no change waits for a transfer.
    */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
@@ -153,6 +155,10 @@ export class Replicator {
     });
   }
 
+  /**
+   * Handles `holding` from a node that has records of the slot but is not a follower. It may delete them once the slot
+   * is fully replicated.
+   */
   #onOffer(slot: SlotState, ownership: Ownership, from: string, history: History): void {
     // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
     if (this.#context.ranking.isNew(from) || mayBeListed(ownership, from)) return;
@@ -249,7 +255,8 @@ export class Replicator {
 function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, history: History): boolean {
   // In a strict role, a change that the owner is missing was never confirmed.
   if (strict !== undefined) return false;
-  // Even without records, such a node proves that nothing is missing, which ends the partial terms.
+  // The owner began without earlier records, and this node has them or shows that there were none. A new term then
+  // clears the mark that says they are missing.
   if (completes(history, own) && taken.get(node)?.newest === undefined) return true;
   return !own.covers(history) && taken.get(node)?.equals(history) !== true;
 }

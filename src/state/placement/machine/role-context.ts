@@ -1,3 +1,9 @@
+/**
+ * The shared state and the effects of the state machine for one *role*: one kind of keys, such as the objects of one
+ * type. Its keys are grouped into *slots*, each with an owner node and with *followers* that replicate it. The *module*
+ * is the code that defines the role and handles its calls. A *strict* role records owners and replicas in the registry
+ * (the *ledger*), so that a slot never has two owners.
+ */
 import { invariant } from '../../../base/assert.js';
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { ClusterView } from './cluster-view.js';
@@ -81,9 +87,12 @@ export class RoleContext {
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
-  /** Incremented when slots that were reconciled may need a change. See `Ownership.reconciledRevision`. */
+  /**
+   * Incremented when the nodes or settings change, so that each owned slot is checked again for the right owner and
+   * followers.
+   */
   revision = 0;
-  /** Until this time a tick checks only the slots that are due; then it scans all of them. */
+  /** Until this time a tick checks only the slots that are due; then it scans all of them. 0 forces a scan. */
   idleUntil: number = 0;
   /** True while this node waits for the nodes recorded in its data directory, because they may have newer records. */
   isRestoring = false;
@@ -146,7 +155,10 @@ export class RoleContext {
     return this.view.self.name;
   }
 
-  /** True if this node is leaving, and the other nodes are too few to take over its slots. */
+  /**
+   * True if this node is leaving, so that it is no longer in the ranking, and the other nodes are too few to take over
+   * its slots.
+   */
   get isClosing(): boolean {
     const { ranking, settings, self } = this;
     return !ranking.has(self) && (ranking.size < (settings.confirmAlone ? 1 : 2) || !ranking.hasOwner());
@@ -160,8 +172,9 @@ export class RoleContext {
   }
 
   /**
-   * The state of the other nodes, as a node without a registry session sees it. They have no session either if they
-   * show themselves as new.
+   * The state of the other nodes, as a node without a registry session sees it: `away` if it is isolated or in a
+   * minority, `same` if all that respond have no session either, and otherwise `serving`. A node without a session
+   * shows itself as new.
    */
   get otherNodes(): OtherNodes {
     const { peers, ranking, replicaLeases, now } = this;

@@ -19,15 +19,19 @@ import { compareTerms, type Term } from './term.js';
 import { Transfers } from './transfers.js';
 
 /**
- * The state machine of one role on one node: which slots it owns, who replicates them, and where they should move. It
- * reads no clock and does no I/O. The driver (`HostedRole`, through `PlacementMachine`) passes in ticks, messages,
- * writes and changes of the nodes.
+ * The state machine of one role on one node: which slots it owns, who replicates them, and where they should move. A
+ * *role* is one kind of keys, such as the objects of one type, and a *slot* is a group of them that moves as a whole. A
+ * *term* is one node's period of owning a slot. A *strict* role also records each owner as a *claim* in the registry
+ * (`context.ledger`).
+ *
+ * The machine reads no clock and does no I/O. The driver (`HostedRole`, through `PlacementMachine`) passes in ticks,
+ * messages, writes and changes of the nodes.
  *
  * Each slot is idle, being taken over (`Takeovers`), owned (`Replicator`, `Handovers`) or followed (`Followings`); see
- * `SlotState`. This class dispatches the inputs to those parts, and reconciles each slot: `#reconcile` does the next step
- * that the slot needs, and leaves it due until it needs nothing more. A tick visits only the due slots, unless an input
- * affects the whole role or the periodic full scan is due. Bulk work after a change of the nodes is throttled, so that
- * calls do not wait behind it.
+ * `SlotState`. This class dispatches the inputs to those parts, and reconciles each slot: `#reconcile` does the next
+ * step that the slot needs, and leaves it due until it needs nothing more. A tick visits only the due slots, unless an
+ * input affects the whole role or the periodic full scan is due. Bulk work after a change of the nodes is throttled, so
+ * that calls do not wait behind it.
  *
  * Invariants:
  * - A slot has at most one of `takeover`, `ownership` and `following`.
@@ -83,7 +87,7 @@ export class RoleMachine {
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
     // Most updates from other nodes change neither ranking nor settings. A strict slot also depends on their epochs and
-    // stances.
+    // on the status in their rows.
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;
@@ -98,8 +102,9 @@ export class RoleMachine {
   }
 
   /**
-   * Sets the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their replicas
-   * instead, so that no slot has fewer meanwhile.
+   * Sets the degraded nodes of a strict role, for which confirmations should not wait. That applies only if no other
+   * node can replace them. If there are more nodes than replicas, the ranking moves their replicas instead, so that no
+   * slot has fewer meanwhile.
    */
   avoid(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
@@ -118,7 +123,10 @@ export class RoleMachine {
     }
   }
 
-  /** Called ten times a second, unless the role is idle. It visits only the slots that had an input, or may be due. */
+  /**
+   * Called ten times a second, unless the role is idle. It visits only the slots that had an input, or may be due.
+   * `startsMax` limits how many slots get new followers in this tick.
+   */
   tick(now: MonotonicMs, startsMax: number = this.context.limits.startsMax): void {
     const { context } = this;
     context.now = now;
@@ -389,7 +397,7 @@ export class RoleMachine {
     if (!(slot.ownership === undefined ? this.#reconcileUnowned(slot) : isQuiet)) this.#markDue(slot);
   }
 
-  /** Queues the background slots whose work can wait, and returns the others. */
+  /** Queues the background slots (empty ones that no call waits for) whose work can wait, and returns the others. */
   #queueBackground(slots: readonly SlotState[]): readonly SlotState[] {
     // A closing node sends no messages for its slots, so there is nothing to batch.
     if (this.context.isClosing) return slots;

@@ -22,10 +22,13 @@ const reconnectGraceMs = 5000;
 export type OtherNodes = 'same' | 'serving' | 'away';
 
 /**
- * Decides how long an owner keeps its strict slots after its registry session has ended. It does not serve them
- * meanwhile, so safety is not affected. When the registry has had no leader, all nodes lose their sessions and none can
- * take over. Releasing would then unload and reload every slot of the cluster, just when it is short of CPU time. A
- * node that is the only one to lose the registry must release its slots instead.
+ * Decides how long a node keeps its strict slots after its registry session has ended. These are groups of keys whose
+ * ownership is recorded in the registry and tied to that session. The node does not serve them meanwhile, so safety is
+ * not affected.
+ *
+ * When the registry has had no leader, all nodes lose their sessions and none can take over. Releasing would then
+ * unload and reload every slot of the cluster, just when it is short of CPU time. A node that is the only one to lose
+ * the registry must release its slots instead.
  */
 export class SessionGap {
   #since: MonotonicMs | undefined;

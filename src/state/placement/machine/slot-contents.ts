@@ -4,7 +4,11 @@ import { type History, noHistory } from './history.js';
 import type { PackedRecord, RecordMemory } from './record-memory.js';
 import type { Term } from './term.js';
 
-/** The records of a slot, and the history of the changes that they contain. */
+/**
+ * The data that a node has of one *slot*, a group of keys that placement replicates as a unit: its records, and the
+ * *history* of the changes that they contain. A *term* is one node's period of owning the slot, and its changes are
+ * numbered from 1. The term and number of its last change are a record's *version*.
+ */
 export class SlotContents {
   readonly records: Map<string, PackedRecord>;
   /** The total length of all values. */

@@ -1,3 +1,8 @@
+/**
+ * Chooses from which nodes the new owner of a slot (a group of keys) takes the records. Each node has reported its
+ * *history*: the changes that it has from each *term*, or period of ownership. For a strict slot, the *claim* in the
+ * registry lists the in-sync replicas (`holders`), and `listedIn` is the counter of the term that wrote the list.
+ */
 import { compareNewest, type History } from './history.js';
 import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.js';
 
@@ -17,7 +22,9 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
 
 /**
  * Chooses the nodes that have the confirmed changes of a strict slot; none if they are absent. Normally that is the
- * listed replica with the most changes, because a truncated file looks intact. Earlier nodes are preferred.
+ * listed replica with the most changes, because a truncated file looks intact. Earlier nodes are preferred. If there is
+ * no list and the records may be from before the role became strict (`followsPlain`), the choice is the same as in a
+ * role that is not strict.
  */
 export function chooseStrictSources(
   all: readonly Source[],

@@ -1,3 +1,9 @@
+/**
+ * The data that the placement state machine keeps for each *slot*, a group of keys with one owner node. A *term* is one
+ * period of ownership, and its changes are numbered. A change is *confirmed* when the owner and enough *followers*
+ * (replicas) have stored it. For a *strict* slot, the registry has a *claim* that names the owner and lists the in-sync
+ * replicas.
+ */
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { SlotEnd } from '../data-directory-contract.js';
 import type { History } from './history.js';
@@ -45,7 +51,10 @@ export class SlotState {
   offerAt: number = Number.NEGATIVE_INFINITY;
   /** Since when this node has had records of a partial term, which began without earlier records. */
   partialAt: MonotonicMs | undefined;
-  /** The replicas that this node's last takeover had to wait for; see `findAwaitedReplicas`. */
+  /**
+   * The listed replicas that this node's last takeover had to wait for, because they may have more changes than those
+   * that responded.
+   */
   awaited: readonly string[] | undefined;
   /** The newest change that each member without the role has reported. It is retained while that node restarts. */
   outsideEnds: Map<string, SlotEnd> | undefined;
@@ -77,8 +86,8 @@ export interface Takeover {
   /** True if the owner in `entry` had certainly stopped serving when the takeover began. */
   readonly wasFree: boolean;
   /**
-   * The responses of the outsiders, only for a slot that the registry does not know. They are from the beginning of the
-   * takeover, because a member may promise and then join.
+   * The newest change on each member that has a data directory but not the role; only for a slot that the registry does
+   * not know. They are from the beginning of the takeover, because a member may promise and then join.
    */
   readonly outside: OutsideEnds | undefined;
   /**
@@ -88,7 +97,7 @@ export interface Takeover {
   joined: readonly string[];
   /** True once a replica has confirmed that the old owner has lost its lease. */
   isOusted: boolean;
-  /** When `oust` was last sent to the replicas. */
+  /** When the replicas were last queried with `oust` whether the old owner has lost its lease. */
   oustedAt: number;
   /** True while the claim is being written to the registry. */
   isClaiming: boolean;

@@ -8,9 +8,10 @@ const startsMin = 32;
 const lateMs = 140;
 
 /**
- * Limits how many slots of a large strict role start a takeover or get new followers in one tick. Each of them costs
- * claims in the registry, which all nodes process. Thousands together would slow down every round trip of the cluster,
- * including those of the takeovers that calls are waiting for.
+ * Limits how many slots (groups of keys) start a takeover or get new followers in one tick, after a node has failed or
+ * joined. It applies to large strict roles, which record each such change in the registry, and all nodes process those
+ * writes. Thousands together would slow down every round trip of the cluster, including those of the takeovers that
+ * calls are waiting for.
  */
 export class SlotThrottle {
   /**
@@ -30,8 +31,8 @@ export class SlotThrottle {
     this.#behindSince = this.#isBehind ? (this.#behindSince ?? now) : undefined;
     if (this.#behindSince === undefined) this.#startsMax = startsMin;
     else if (now - this.#tickedAt > lateMs) this.#startsMax = Math.max(startsMin, this.#startsMax / 2);
-    // Do not grow earlier: no claim is written before the old owner's lease has expired, so until then the load does
-    // not show.
+    // Do not grow earlier: nothing is written to the registry before the old owner's lease has expired, so until then
+    // the load does not show.
     else if (now - this.#behindSince >= replicaLeaseMs) this.#startsMax *= 1.5;
     this.#tickedAt = now;
     this.#starts = 0;

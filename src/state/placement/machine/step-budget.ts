@@ -1,4 +1,8 @@
-/** Splits the work after a failure into short steps, so that calls and events do not wait behind it. Work is counted in records. */
+/**
+ * Splits placement's bulk work, such as taking over the keys of a failed node and transferring their records, into
+ * short steps, so that calls and events do not wait behind it. Work is counted in records, and a step has
+ * `stepRecords`. `RoleMachine` begins a step at each tick, and again shortly after `onPause`.
+ */
 export class StepBudget {
   readonly #onPause: () => void;
   #used = 0;

@@ -1,3 +1,8 @@
+/**
+ * A *strict* role is a kind of keys that must never have two owners, even in a partition. Its keys are grouped into
+ * *slots*, and a node serves a slot only after it has written a *claim* for it to the registry, by compare-and-set. A
+ * *term* is one such period of ownership. `RegistryLedger` implements the interface below.
+ */
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { History } from './history.js';
 import type { Term } from './term.js';

@@ -3,13 +3,16 @@ import type { SlotState } from './slot-state.js';
 import { loneTakeoverRecords, type StepBudget, takeoverRecords } from './step-budget.js';
 
 /**
- * What a deferred takeover waits for: the next step of `StepBudget`, or the end of another background slot's takeover.
+ * What a deferred takeover waits for: the next step of `StepBudget` (`step`), or the end of another background slot's
+ * takeover (`answer`).
  */
 type Awaited = 'step' | 'answer';
 
 /**
- * Decides when the takeover of a slot without an owner may begin. It resumes at the first deferred slot, so that no
- * step scans all slots.
+ * Paces the takeovers of slots (groups of keys) that have no owner, because thousands can lose theirs at once.
+ * `RoleMachine` calls `take` before it begins one. Two limits apply: the work in one step (`StepBudget`), and the
+ * concurrent takeovers of *background* slots, which are empty and have no call waiting. The scheduler resumes at the
+ * first deferred slot, so that no step scans all slots.
  */
 export class TakeoverScheduler {
   readonly #context: RoleContext;
@@ -51,8 +54,8 @@ export class TakeoverScheduler {
   }
 
   /**
-   * Called after a message for a slot. If that has ended its takeover, the next slot gets its place and its share of
-   * the step's budget.
+   * Called after a message for a slot. If that has ended its takeover, its cost is refunded to the step's budget, and
+   * the next deferred slot may begin.
    */
   received(slot: SlotState): void {
     if (slot.takeover !== undefined || !this.#inProgress.delete(slot) || this.#firstWaiting.answer === Infinity) return;

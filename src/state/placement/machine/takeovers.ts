@@ -15,9 +15,13 @@ import type { LedgerEntry } from './strict-ledger.js';
 import { compareTerms, laterTerm, type Term, toPartialTerm } from './term.js';
 
 /**
- * The protocol by which a node becomes the owner of a slot, on both sides: sending `ask`, and responding to it.
- * `RoleMachine` calls it. The steps are the same after a crash, a handover and a partition, so a lost message never
- * leads to two owners.
+ * The protocol by which a node becomes the owner of a *slot* (a group of keys), on both sides: sending `ask`, and
+ * responding to it. `RoleMachine` calls it. The steps are the same after a crash, a handover and a partition, so a lost
+ * message never leads to two owners.
+ *
+ * A *term* is one period of ownership. As in Paxos, a *promise* says that its sender refuses older terms. It carries
+ * the sender's *history*, a summary of the changes that it has. A *strict* role also has a *claim* for each slot in the
+ * registry (`ledger`), which names the owner and lists its in-sync replicas.
  *
  * 1. `begin` chooses a term above all known ones, and sends `ask` to every node that this one or its peers see.
  * 2. The node waits until all have promised and, in a strict role, the old owner is fenced.
@@ -294,7 +298,8 @@ export class Takeovers {
   }
 
   /**
-   * The standing of the side that has this history. It is `majority` if any node with that history is in the majority.
+   * Whether the nodes that have this history were a majority or a minority in the partition. It is `majority` if any of
+   * them was in the majority.
    */
   #standingOf(slot: SlotState, takeover: Takeover, history: History): Standing {
     const having = this.#sourcesOf(slot, takeover).filter(([, other]) => other.equals(history));
@@ -325,6 +330,9 @@ export class Takeovers {
     } else this.#collect(slot, takeover, sources);
   }
 
+  /**
+   * The nodes from which to take the records. Empty if the takeover must wait for a node that may have later changes.
+   */
   #choose(slot: SlotState, takeover: Takeover): readonly Source[] {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, takeover);
@@ -338,6 +346,10 @@ export class Takeovers {
     return ahead.length > 0 ? [] : chosen;
   }
 
+  /**
+   * Returns the query for the *outsiders*, the members with a data directory that have not joined the role, if the
+   * registry does not know this strict slot. One of them may have its newest records.
+   */
   #findOutsiders({ index }: SlotState): Outsiders | undefined {
     const { ledger, outsiders } = this.#context;
     return ledger?.knows(index) === false ? outsiders : undefined;
@@ -359,7 +371,8 @@ export class Takeovers {
     takeover.collection = { union, sources, progressAt: now };
     const own = slot.contents.history.newest?.term ?? takeover.term;
     const isSuperseded = chosen.some(([, { newest }]) => compareTerms(newest?.term ?? own, own) > 0);
-    // The changes of a later owner may replace the carried ones, so those cannot be confirmed.
+    // The changes of a later owner may replace the unconfirmed ones carried over from this node's last term, so those
+    // cannot be confirmed.
     if (isSuperseded || takeover.entry !== undefined) slot.failCarried();
     for (const [node, history] of chosen) {
       if (node === self) {

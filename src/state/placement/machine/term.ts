@@ -1,4 +1,7 @@
-/** One period in which one node owns a slot. A later term has a higher counter; two terms are never equal. */
+/**
+ * One period in which one node owns a slot (a group of keys), like a term in Raft. A later term has a higher counter.
+ * The owner's name and epoch, which grows with each restart, break ties, so two terms are never equal.
+ */
 export interface Term {
   readonly counter: number;
   readonly node: string;

@@ -37,7 +37,9 @@ interface Route {
 }
 
 /**
- * Sends the records of slots in chunks. It keeps few bytes in flight, because changes queue behind them on the link.
+ * Sends all records of a slot (a group of keys) to another node in chunks: to fill a new follower, or for a new owner
+ * that collects them. Transfers run by priority and under a rate limit. Few bytes are kept in flight, because new
+ * changes queue behind them on the link.
  */
 export class Transfers {
   readonly #context: RoleContext;
@@ -76,6 +78,10 @@ export class Transfers {
     this.#pump();
   }
 
+  /**
+   * Handles the acknowledgement of a chunk. Messages keep their order, so it also releases all earlier chunks for that
+   * node.
+   */
   acknowledge(from: string, { slot, attempt, index }: ChunkId): void {
     const route = this.#routes.get(from);
     if (route === undefined) return;

@@ -3,7 +3,10 @@ import type { SlotEnd } from '../data-directory-contract.js';
 import { metadataKey, StoredFormat, strictKey } from './stored-format.js';
 
 /**
- * Reads the newest change of each slot of a strict role from its heads, without loading records. Throws `incompatible`.
+ * Reads how far this node's data directory has got in each slot (group of keys) of a strict role, without loading
+ * records. A node that takes a slot over compares that with its own sources. Each result is the counter of the newest
+ * term and the number of its last change, or `[0, 0]` if nothing is stored. Empty if the role is not stored as strict.
+ * Throws `incompatible`.
  */
 export function readSlotEnds(state: StateStore, role: string): readonly SlotEnd[] {
   const format = new StoredFormat(role);

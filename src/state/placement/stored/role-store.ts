@@ -19,13 +19,14 @@ export interface RoleStoreDeps {
 }
 
 /**
- * Persists the slots of one role in the state store of the data directory. `HostedRole` reports each change to it, and
- * the state machine confirms or acknowledges a change only when `whenStored` calls back.
+ * Persists one placement role (one kind of keys, grouped into slots) in the state store, the key-value store of the
+ * data directory. `HostedRole` reports each change to it, and the state machine confirms or acknowledges a change only
+ * when `whenStored` calls back.
  *
- * Changes mark their slot as unstored. At the end of the turn they become one `WritePlan`, so that they share one
- * fsync. The store is then idle, writing a plan, or holding changes back because the state store has reached twice its
- * limit. A failed write is retried until it succeeds or the store is closed. Nothing is confirmed meanwhile, and
- * `isFailing` makes the node stand by.
+ * Changes mark their slot as unstored. At the end of the event loop turn they become one *plan* (`WritePlan`), a list
+ * of writes that share one fsync. The store is then idle, writing a plan, or holding changes back because the state
+ * store has reached twice its limit. A failed write is retried until it succeeds or the store is closed. Nothing is
+ * confirmed meanwhile, and `isFailing` makes the node give its slots up to the others.
  *
  * Invariants:
  * - A plan is made only after the state store has taken all writes of the previous one. Their fsyncs may overlap.

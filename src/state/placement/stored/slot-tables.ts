@@ -41,8 +41,9 @@ export class WritePlan {
 }
 
 /**
- * Converts between slots and tables of the state store, for `RoleStore`. Each slot has a head (its history, last change
- * number and checksum) and two record tables, its *sides*, of which the head names the current one.
+ * Converts between slots (groups of keys that placement replicates as a unit) and tables of the state store, for
+ * `RoleStore`. Each slot has two record tables, its *sides* 0 and 1, and a *head*. The head names the current side, and
+ * has the slot's *history* (a summary of the changes that its records contain), the last change number and a checksum.
  *
  * After a crash the records of a slot must match its history. So changed records are written atomically with the head.
  * If they are too many for one write, all records are written to the other side, the head is switched to it, and only
@@ -54,11 +55,14 @@ export class SlotTables {
   readonly #state: StateStore;
   readonly #format: StoredFormat;
   readonly #isShared: (key: string) => boolean;
-  /** Counts work, and returns true when the current slice should yield. */
+  /** Counts work, and returns true when it is time to yield to the event loop. */
   readonly #shouldYield = countSteps(sameTurnKeysMax);
   /** The current side of each slot; 0 if it has no entry. */
   readonly #sides = new Map<number, number>();
-  /** How many tables refer to each shared value. */
+  /**
+   * How many tables refer to each shared value. Such a value is the same in every slot, so it is stored once, in a
+   * table of its own.
+   */
   readonly #references = new Map<string, number>();
 
   constructor(state: StateStore, format: StoredFormat, isShared: (key: string) => boolean) {

@@ -1,3 +1,8 @@
+/**
+ * What placement does when the state store, the key-value store of the data directory, reaches its size limit. Changes
+ * that need more space can be rejected while the owner of their keys or one of its replicas is full, and the operator
+ * gets a warning.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import type { WarningLog } from '../../../base/warning-log.js';
 import type { NodeHealth } from '../../../host/node-health.js';
@@ -13,7 +18,10 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
   return size !== undefined && size.bytes > factor * size.bytesMax;
 }
 
-/** A follower of an owned slot whose state store is full. */
+/**
+ * The name of a node that replicates a slot (group of keys) for this one, and has published that its state store is
+ * full.
+ */
 export function findFullFollower({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
     if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;

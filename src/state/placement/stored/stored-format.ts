@@ -1,4 +1,8 @@
-/** The layout of a role in the state store. `docs/reference/formats.md` describes the tables. */
+/**
+ * The layout of a placement role in the state store. A *role* is one kind of keys, which are grouped into *slots*. A
+ * role has one table of heads, one of values that are the same in every slot, and two record tables for each slot: its
+ * *sides* 0 and 1, so that it can be rewritten atomically. `docs/reference/formats.md` describes the bytes.
+ */
 import { BytePool } from '../../../base/byte-pool.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
