@@ -32,6 +32,7 @@ export interface Voters {
 /** The registry of a running node. */
 export interface RunningRegistry {
   readonly registry: Registry;
+  /** The locks that this node takes on behalf of users of the console. */
   readonly lent: UserLocks;
   /** Accepts the channels of voters and clients; `undefined` with an external back end. */
   readonly accept: StreamAcceptor | undefined;
@@ -39,13 +40,16 @@ export interface RunningRegistry {
   readonly voters: () => readonly string[];
   /** Administration of the voters; `undefined` with an external back end. */
   readonly admin: Voters | undefined;
+  /** Transfers the Raft leadership to another voter, if this node has it. */
   prepareStop(): Promise<void>;
   stop(): Promise<void>;
 }
 
 /**
- * The implementation of `node.registry`. It starts the feature on first use, or when another node connects to this one
- * as a voter.
+ * The implementation of `node.registry`: a facade that loads the registry feature on first use, or when another node
+ * connects to this one as a voter. A *voter* is a node that keeps the embedded registry by Raft. Voters announce
+ * themselves in a shared table, from which this class learns that the cluster has a registry without loading the
+ * feature.
  */
 export class NodeRegistry implements Registry {
   readonly #start: () => Promise<RunningRegistry>;

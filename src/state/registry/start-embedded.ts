@@ -27,7 +27,7 @@ export interface RunningEmbedded extends RegistryProvider {
   readonly accept: StreamAcceptor;
   /** The addresses of all voters if this node is one; otherwise empty. */
   readonly voters: () => readonly string[];
-  /** The health warnings of this node's voter, see `VoterDriver.findWarnings`. */
+  /** The health warnings of this node's voter; empty if it has none. */
   readonly findWarnings: () => readonly Concern[];
   /** Transfers the leadership to another voter, if this node is the leader. */
   handOver(): Promise<void>;
@@ -39,7 +39,11 @@ export function createRegistryId(secrets: Secrets): string {
   return Array.from(secrets.randomBytes(8), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** Starts the embedded registry: lets the node find the voters, and be one if its options or its data say so. */
+/**
+ * Starts the embedded registry, which needs no external store: a few nodes, the *voters*, keep the keys by Raft. Every
+ * node gets a client that finds the voters. A node also runs a voter if its options or its data say so. In this file,
+ * `group` is the random id of one registry, which all of its voters share.
+ */
 export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Promise<RunningEmbedded> {
   const { clusterParts: parts, options, storage, environment } = host;
   const { clock, logger, random, secrets } = environment;
@@ -98,7 +102,10 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   };
 }
 
-/** Keeps a voter that has lost its disk unready until it votes again. */
+/**
+ * Delays the readiness of a voter that has lost its disk until it votes again, so that a rolling restart does not take
+ * the next voter down meanwhile.
+ */
 function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: RegistryServer, rows: VoterRows): void {
   const { membership, registryTable } = host.clusterParts;
   const check = (): void => {

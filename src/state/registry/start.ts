@@ -25,7 +25,11 @@ const lostSession: Concern = {
   remedy: 'Bring the registry back, or repair the network. The node resumes automatically.',
 };
 
-/** Connects a node to the registry. It does not wait for a response, because a node also works without a majority. */
+/**
+ * Connects a node to the registry, the small store of keys and locks on which all nodes agree. It is kept either by an
+ * external store, or by some of the nodes themselves, the *voters*. The node's *session* keeps its locks and ephemeral
+ * keys alive. This does not wait for a response, because a node also works without a majority.
+ */
 export async function start(host: RegistryHost): Promise<RunningRegistry> {
   const { options, environment } = host;
   const { clock, logger } = environment;
@@ -59,8 +63,8 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     }
   };
   const voters = (): readonly string[] => embedded?.voters() ?? [];
-  // Transfer the leadership before the node stops. The successors of its streams and slots need the registry, and an
-  // election at that moment would add to their pause.
+  // Transfer the Raft leadership before the node stops. The nodes that take over its streams and keys need the
+  // registry, and an election at that moment would add to their pause.
   const prepareStop = async (): Promise<void> => embedded?.handOver();
   return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, prepareStop, stop };
 }

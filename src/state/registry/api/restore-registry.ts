@@ -1,3 +1,8 @@
+/**
+ * Restores the embedded registry from a backup of the nodes' data directories, for `scalebus restore`. A *voter* is a
+ * node that keeps the registry by Raft, and `group` is the id of the registry to which it belongs. The restored
+ * registry gets new ids, so that its voters cannot be mistaken for those of the original cluster.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import { applyAll, logOf, readVoter, replaceVoter } from '../embedded/open-voter.js';

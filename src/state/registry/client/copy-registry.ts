@@ -24,11 +24,15 @@ export interface CopySource {
 const writesMax = 100;
 const charactersMax = 50_000;
 const followPauseMs = 1000;
+/**
+ * The key that `raiseRevision` writes. It normally does not exist, so listing it is a cheap way to read the current
+ * revision.
+ */
 const counterPath = '/registry-copy';
 
 /**
- * Makes the persistent keys of the target equal to those of the source. Ephemeral keys are skipped, because their
- * owners write them again.
+ * Implements `scalebus registry copy`, with which an operator moves to another registry. It makes the persistent keys
+ * of the target equal to those of the source. Ephemeral keys are skipped, because their owners write them again.
  */
 export async function copyRegistry(source: CopySource, target: Registry, options: CopyOptions): Promise<void> {
   const { clock, until, report } = options;

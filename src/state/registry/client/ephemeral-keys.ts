@@ -10,7 +10,11 @@ interface EphemeralKey {
   restoring?: Promise<unknown>;
 }
 
-/** Remembers the ephemeral keys of this node, to write them again in the next session. */
+/**
+ * Remembers the ephemeral keys that this node has written. The registry deletes them when the node's session ends, as
+ * after a long outage, so `restore` writes them again in the next session. It skips a key that another node has written
+ * meanwhile.
+ */
 export class EphemeralKeys {
   readonly #context: ClientContext;
   readonly #keys = new Map<string, EphemeralKey>();

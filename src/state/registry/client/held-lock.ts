@@ -11,7 +11,11 @@ import { watchPath } from './watch-path.js';
 /** How long a lock is held before its key is watched. The watch detects that an operator has deleted the key. */
 const unwatchedMs = 250;
 
-/** A granted lock: the first place in the lock's queue. */
+/**
+ * A granted registry lock, as `lock` and `elect` return it. Each contender has an ephemeral key in the lock's queue,
+ * its *place*, and the oldest holds the lock. `token`, the fencing token, is the revision of that key. The lock ends
+ * with `release`, with the session, or when the key is deleted.
+ */
 export class HeldLock implements RegistryLock {
   readonly name: string;
   readonly token: number;

@@ -27,7 +27,11 @@ interface LockRequest {
   readonly signal: AbortSignal;
 }
 
-/** Fair locks. An election is a lock with a value. */
+/**
+ * Fair locks on top of registry keys, for `RegistryClient`. Each contender writes an ephemeral key, its *place*, below
+ * the lock's path (the *queue*), and the oldest key holds the lock. An election is a lock whose holder publishes a
+ * value.
+ */
 export class Locks {
   readonly #context: ClientContext;
   readonly #session: () => Promise<RegistrySession>;
@@ -40,6 +44,10 @@ export class Locks {
     this.#drained = drained;
   }
 
+  /**
+   * Waits for the lock `name` below `root`, which is `/locks` or `/elections`. `value` is stored in the contender's
+   * key.
+   */
   async acquire(root: string, name: string, value: string, options: LockOptions): Promise<RegistryLock> {
     const { clock, stopped } = this.#context;
     checkOptionNames(options, optionNames, 'a lock');
@@ -92,6 +100,10 @@ export class Locks {
     });
   }
 
+  /**
+   * Joins the queue once and waits for the lock. `onQueued` is called when the key is written, which shows that the
+   * registry works.
+   */
   async #attempt({ name, queue, value, mayWait, signal }: LockRequest, onQueued: () => void): Promise<RegistryLock> {
     const session = await unlessAborted(this.#session(), signal);
     this.#serial += 1;

@@ -41,6 +41,7 @@ import { watchPath } from './watch-path.js';
 export interface RegistryClientOptions extends RegistryContext {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
+  /** Returns this node's details for its entries in the service directory. */
   readonly describe: () => NodeMetadata;
   /** Called when an attempt to open a session fails. */
   readonly onNoSession?: ((error: Error) => void) | undefined;
@@ -55,8 +56,14 @@ const deleteNames = new Set(['ifRevision', 'lock']);
 const putNames = new Set([...deleteNames, 'ephemeral']);
 const watchNames = new Set(['afterRevision']);
 
-/** Implements `Registry` for one process, on top of any backend. It starts opening a session on construction. */
+/**
+ * Implements `Registry` for one process, on top of any backend: the embedded registry or an external store. A backend
+ * has only keys, commits, watches and sessions. This class adds locks, elections, the service directory, the renewal of
+ * the session, and the restoring of ephemeral keys after a session was lost. It starts opening a session on
+ * construction.
+ */
 export class RegistryClient implements Registry {
+  /** The locks that this node takes on behalf of users of the console. */
   readonly lent: UserLocks;
   readonly #context: ClientContext;
   readonly #nodeName: string;

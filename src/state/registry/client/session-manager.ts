@@ -18,7 +18,13 @@ export interface SessionManagerOptions {
   readonly onNoSession?: ((error: ClusterError) => void) | undefined;
 }
 
-/** Keeps one session alive, and opens the next one when it is lost. */
+/**
+ * Keeps this node's session with the registry alive by heartbeats, and opens the next one when it is lost. The node's
+ * locks and ephemeral keys belong to the session, and end with it. `RegistryClient` has one manager.
+ *
+ * States: `connecting` until the first session, then `connected`. `suspended` means that a renewal is late or has
+ * failed while the session is still valid, and `lost` that it has ended. Both lead to `reconnected`.
+ */
 export class SessionManager {
   readonly #context: ClientContext;
   readonly #options: SessionManagerOptions;

@@ -8,7 +8,11 @@ import type { RegistrySession } from '../api.js';
  */
 const validFraction = 0.8;
 
-/** The client's view of a session. Its timeout counts from when the last confirmed renewal was sent. */
+/**
+ * The client's view of its registry session, to which its locks belong. It expires by the local clock before the
+ * registry can end it, so a holder that is cut off stops before another gets its lock. The timeout counts from when the
+ * last confirmed renewal was sent.
+ */
 export class TimedSession implements RegistrySession {
   readonly id: string;
   readonly sessionMs: number;

@@ -14,8 +14,11 @@ export interface LockState {
 }
 
 /**
- * Locks that this node takes on behalf of users of the console. Each has a session of its own, which only its user
- * renews. So it ends with that user's process and not with this node, and the node keeps no state.
+ * Registry locks that this node takes on behalf of users of the console's HTTP API, such as `scalebus registry lock`
+ * with a login. A user's *place* is an ephemeral key in the lock's queue, and the oldest key holds the lock.
+ *
+ * Each place has a registry session of its own, which only its user renews. So it ends with that user's process and not
+ * with this node, and the node keeps no state.
  */
 export class UserLocks {
   readonly #backend: RegistryBackend;

@@ -4,7 +4,10 @@ import type { CommandRuntime } from '../../../host/commands/command.js';
 import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/responses.js';
 
-/** Reads and changes the set of voters, either directly or through the console. */
+/**
+ * Reads and changes the set of voters, the nodes that keep the embedded registry by Raft, either directly or through
+ * the console.
+ */
 export interface VoterAdmin {
   voters(): Promise<ReadonlyMap<string, Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'> | Error>>;
   changeVoters(change: 'add' | 'remove', address: string): Promise<void>;

@@ -50,8 +50,11 @@ const aboutRevision = 'only if the key has this revision';
 const valueCharactersMax = 100;
 
 /**
- * Creates the `scalebus registry` commands. The CLI injects `withRegistry`, because a guest of the voters is
- * constructed like a node.
+ * Creates the `scalebus registry` commands. They reach the registry in one of three ways: an external store that a
+ * config file names, the console's HTTP API if the user has a login, or else directly at the voters (the nodes that
+ * keep the embedded registry).
+ *
+ * The CLI injects `withRegistry`, because a direct connection to the voters is constructed like a node.
  */
 export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
   /** Changes are reported to the node's audit log, unless a config file names the registry and no node is involved. */
@@ -80,6 +83,10 @@ function isAtConsole(work: NodeCommandRuntime, flags: Flags): boolean {
   return (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
 }
 
+/**
+ * Connects to the registry that the flags select, and calls `run` with it. `change` is given for a write, to be
+ * audited.
+ */
 type Use<Open = OpenRegistry> = (
   work: NodeCommandRuntime,
   flags: Flags,
@@ -223,7 +230,8 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
 }
 
 /**
- * Runs a change that bypasses the node to which the guest is connected, and then reports it to that node's audit log.
+ * Runs a change that goes directly to the voters, and then reports it to the audit log of the node to which the command
+ * is connected.
  */
 async function reportChange(
   { guest, terminal, timeoutMs }: GuestCommandRuntime,

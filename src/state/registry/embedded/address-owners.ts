@@ -16,8 +16,10 @@ const redialWindowMs = 60_000;
 const redialMs = 2000;
 
 /**
- * Resolves voter addresses to node names. Comparing addresses is not enough, because the voter list may use host names
- * while members announce other addresses.
+ * Finds out which node is behind each address in the voter list of the embedded registry. A node that has lost its disk
+ * needs this to notice that it is listed as a voter, and to delay its readiness until it votes again. Comparing
+ * addresses is not enough, because the list may use host names while members announce other addresses. So such an
+ * address is dialed. If it leads back to this node, the dial fails with `name-taken`.
  */
 export class AddressOwners {
   readonly #deps: Pick<VoterDeps, 'clock' | 'dial'>;

@@ -18,8 +18,8 @@ const followsMax = 100_000;
 const progressRevisions = 1000;
 
 /**
- * The server side of one client's channel. It tracks the client's watches, and batches the responses of one event-loop
- * turn.
+ * The server side of one client's channel to the embedded registry. `RegistryServer` creates one for each connection.
+ * It tracks the client's watches (called *follows* in the protocol), and batches the responses of one event-loop turn.
  */
 export class Caller {
   readonly #channel: Channel;
@@ -43,6 +43,10 @@ export class Caller {
     if (this.#writer.length >= flushBytes) this.flush();
   }
 
+  /**
+   * Responds to request `id`. `value` depends on the request: a commit's revision or 0 if it was refused, 1 or 0 for a
+   * renewal, and 1 for a read or a watch.
+   */
   result(id: number, value: number, listing?: RegistryListing): void {
     this.respond({ type: 'result', id, value, listing });
   }

@@ -1,7 +1,10 @@
 import type { Clock } from '../../../base/clock.js';
 import type { ClusterError } from '../../../base/errors.js';
 
-/** A message-oriented connection. Messages arrive whole and in order until it closes. */
+/**
+ * A message-oriented connection to a node of the embedded registry, from a client or from another voter. Messages
+ * arrive whole and in order until it closes.
+ */
 export interface Channel {
   /** The caller MUST NOT modify the bytes afterwards. Messages are queued while the channel connects. */
   send(message: Uint8Array): void;
@@ -23,7 +26,10 @@ export type DialChannel = (address: string, listener: ChannelListener) => Channe
 /** Accepts a channel that a peer has opened. */
 export type AcceptChannel = (channel: Channel) => ChannelListener;
 
-/** Opens an in-memory channel to the voter in this process. */
+/**
+ * Opens an in-memory channel to the voter in this process. `near` is the listener of the side that dials, and `accept`
+ * supplies that of the voter's side.
+ */
 export function openLocalChannel(clock: Clock, accept: AcceptChannel, near: ChannelListener): Channel {
   const closed = new Set<'near' | 'far'>();
   const createSide = (own: 'near' | 'far', other: 'near' | 'far'): Channel => {

@@ -8,8 +8,9 @@ const responseTimeoutMs = 3000;
 const redialMs = 100;
 
 /**
- * Sends one `status` or `enlist` query to the node at `address`, over a dedicated channel. Resolves with the status, or
- * with the error if there is none.
+ * Fetches the state of the node at `address` in the embedded registry, such as its Raft role and the voters that it
+ * knows, over a dedicated channel. With `enlist`, the node first starts a voter, so that a leader can add it. Resolves
+ * with the status, or with the error if there is none.
  */
 export function fetchStatus(
   { clock, dial }: { readonly clock: Clock; readonly dial: DialChannel },

@@ -48,7 +48,8 @@ const slowElectionMsMax = 10_000;
 const statusQuery = encodeQueries([{ type: 'status', id: 0, subject: '', revision: 0 }]);
 
 /**
- * Maintains a client's channel to the leader. `VoterCalls` drives it through `tick`.
+ * Finds the Raft leader among the *voters*, the nodes that keep the embedded registry, and maintains a client's channel
+ * to it. `VoterCalls` drives it through `tick`.
  *
  * While the leader responds, it is pinged and all other channels are closed. While there is no leader, or it is silent,
  * every known address is sent status queries. A voter is adopted when it reports that it leads, in a higher term than
@@ -221,6 +222,10 @@ export class LeaderFinder {
     }
   }
 
+  /**
+   * Closes a channel. For the leader's, the search is backdated by `isolatedMs`, the time for which it has been without
+   * a majority.
+   */
   #drop(contact: Contact, isolatedMs = 0): void {
     contact.channel.close();
     this.#contacts.delete(contact.address);

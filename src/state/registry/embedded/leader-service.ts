@@ -13,7 +13,10 @@ const refusals = {
 } as const;
 
 /**
- * Serves client requests during one period of leadership. It is created once the leader has committed its whole log.
+ * Serves the clients of the embedded registry while this node is its Raft leader. Writes are proposed to the log, and
+ * get their response when they are applied. Reads wait until a majority has confirmed the leadership. It also expires
+ * the sessions that are not renewed. There is one for each period of leadership, created once the leader has committed
+ * its whole log.
  */
 export class LeaderService {
   readonly changes: VoterChanges;
@@ -72,7 +75,7 @@ export class LeaderService {
   tick(): void {
     const expired = this.#deadlines.check(this.#deps.clock.now());
     const commands = expired.map((session): Command => ({ type: 'close', id: 0, session }));
-    // If the proposal is refused, the next tick retries it.
+    // The empty `client` marks the leader's own commands. If the proposal is refused, the next tick retries it.
     for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
       this.#machine.propose(bytes);
     }

@@ -1,3 +1,11 @@
+/**
+ * Loads, recovers and replaces the stored state of a *voter*, a node that keeps the embedded registry by Raft. That
+ * state is a log on disk, named `registry-GENERATION`; recovery from corruption begins the next generation.
+ *
+ * The *mark* is a record outside the log, in the state store. It has the generation, the number of voters, and the
+ * position (`end`) that the log must reach, so that a truncated or deleted log is noticed. An `end` of 0 means that the
+ * node has never been a voter.
+ */
 import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { RaftLog } from '../machine/raft/raft-log.js';
@@ -176,6 +184,7 @@ async function replay(log: Log, corruption: 'refuse' | 'skip'): Promise<VoterDat
   return records.data;
 }
 
+/** An empty voter with a new id. Its `group`, the id of its registry, is empty until it founds or joins one. */
 function newVoter({ createId }: VoterDeps): VoterData {
   return { id: createId(), group: '', vote: { term: 0, vote: '' }, snapshot: undefined, entries: [], commit: 0 };
 }

@@ -28,16 +28,18 @@ function isDiskError(error: unknown): error is ClusterError {
 }
 
 /**
- * The server side of the embedded registry, which runs on every node. It accepts channels from clients and voters.
- * Every node responds to status queries, so that clients can find the voters. Requests that need the leader go to the
- * local `VoterDriver`; if that does not lead, the client gets a status instead.
+ * The server side of the embedded registry, which a few nodes, the *voters*, keep by Raft. The server runs on every
+ * node, and accepts channels from clients and voters. Every node responds to status queries, so that clients can find
+ * the voters. Requests that need the leader go to the local `VoterDriver`; if that does not lead, the client gets a
+ * status instead.
  *
  * A node starts without a voter. It opens one if its data directory has one, if the options name it as an initial
- * voter, or when a leader enlists it. After a disk error the voter stops, and is reopened from the disk every
- * `reopenMs` until that works. Any other failure needs a restart.
+ * voter, or when a leader *enlists* it, which is the request that precedes adding it to the voter list. After a disk
+ * error the voter stops, and is reopened from the disk every `reopenMs` until that works. Any other failure needs a
+ * restart.
  *
  * At most one voter runs at a time. A new registry is bootstrapped only by the first initial voter, and only when all
- * initial voters respond and are empty.
+ * initial voters respond and are empty: their `group`, the id of their registry, is not set yet.
  */
 export class RegistryServer {
   /** Number of malformed messages received. Each one closes its channel. */
@@ -46,8 +48,8 @@ export class RegistryServer {
   readonly #onChange: (status: VoterStatus) => void;
   readonly #initialVoters: readonly string[];
   /**
-   * Addresses known to lead to this node. The options may use a host name for it, which is added once a dial shows that
-   * it is this node.
+   * Addresses known to lead to this node. The options may use a host name for it, which is added once a dial fails with
+   * `name-taken`, because the node has reached itself.
    */
   readonly #ownAddresses: Set<string>;
   /**
@@ -366,7 +368,8 @@ export class RegistryServer {
 
   #bootstrapIfFirst(voter: VoterDriver): void {
     const { storage } = this.#deps;
-    // A sole initial voter is reset after corruption only if other voters had joined. They still have the registry.
+    // A generation above 0 shows that the voter was reset after corruption. If a sole initial voter is empty after
+    // that, other voters had joined, and they still have the registry.
     if (this.#initialVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
     if (this.#ownAddresses.has(this.#initialVoters[0] ?? '')) {
       void this.#bootstrap(voter, this.#deps.clock.now() + bootstrapWarningMs);

@@ -40,14 +40,18 @@ export function noRegistryError(): ClusterError {
 }
 
 /**
- * The client of the voters. It sends the requests of one event-loop turn to the leader as a batch, and resends pending
- * requests when the leader changes. Resending is safe, because the voters deduplicate commands by client and id.
+ * The client of the embedded registry, behind `EmbeddedBackend`. The *voters* are the nodes that keep the registry by
+ * Raft. A *command* is a write that goes through their log; a *query* is any other request, and has a `subject`.
+ *
+ * It sends the requests of one event-loop turn to the leader as a batch, and resends pending requests when the leader
+ * changes. Resending is safe, because the voters deduplicate commands by client and id.
  */
 export class VoterCalls {
   readonly #deps: VoterCallsDeps;
   readonly #finder: LeaderFinder;
   /** Pending calls by id. Insertion order is the order of both ids and deadlines. */
   readonly #calls = new Map<number, Call>();
+  /** The listeners of the open watches, by the id of their request. */
   readonly #followers = new Map<number, ChangeFollower>();
   #unsent: Call[] = [];
   #cancelTick: CancelTimer | undefined;
