@@ -34,14 +34,19 @@ interface Removal {
 }
 
 /**
- * The leader's side of membership changes. It adds and removes voters on request, and replaces a voter that has lost
- * its data. Each change is a `Step` that is retried at every tick until it is committed.
+ * Changes the list of voters, the nodes that keep the embedded registry by Raft. It exists only on the leader. It
+ * serves `scalebus registry voters add` and `remove`, and by itself replaces a voter that has lost its data.
+ *
+ * A voter's id is stored with its data, so a node that restarts with an empty disk has the same address and a new id.
+ * Raft changes only one voter at a time, so each change is a `Step` that is retried at every tick until it is
+ * committed.
  */
 export class VoterChanges {
   /** Addresses of new voters, by id. They receive the log before they are in the voter list. */
   readonly newcomers: Map<string, string> = new Map();
   readonly #deps: VoterDeps;
   readonly #machine: RaftMachine;
+  /** The id of this registry. A node that has joined no registry reports an empty one. */
   readonly #group: string;
   /**
    * Pending changes. They are discarded when leadership ends, and the client repeats its request at the next leader.
@@ -169,6 +174,7 @@ export class VoterChanges {
     await this.#runUntilDone(() => this.#admit({ id, address }));
   }
 
+  /** Makes the node at `address` prepare to become a voter, and returns its voter id. */
   async #enlist(address: string): Promise<string> {
     const status = await fetchStatus(this.#deps, address, 'enlist');
     if (status instanceof ClusterError) throw status;
@@ -176,6 +182,7 @@ export class VoterChanges {
     throw refusal(`the node at ${address} is a voter of another registry: give it an empty data directory`);
   }
 
+  /** The `Step` that adds a voter to the list. */
   #admit(voter: Voter): boolean {
     const machine = this.#machine;
     const known = machine.log.voters.find(({ id }) => id === voter.id);
@@ -188,6 +195,7 @@ export class VoterChanges {
     return false;
   }
 
+  /** The `Step` that removes a voter. It is refused if the remaining voters that respond would not be a majority. */
   #remove(address: string, { id, waitsUntil = -Infinity }: Removal): boolean {
     const machine = this.#machine;
     const { voters, votersIndex } = machine.log;

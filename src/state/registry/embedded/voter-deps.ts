@@ -5,14 +5,19 @@ import type { NodeHealth } from '../../../host/node-health.js';
 import type { NodeStorage } from '../../../io/storage/api.js';
 import type { DialChannel } from './channel.js';
 
-/** The dependencies that the node provides to all parts of a voter. */
+/**
+ * The dependencies that the node provides to all classes of its voter. A voter is a node's share in the embedded
+ * registry: it keeps a replica of the Raft log, and votes in elections.
+ */
 export interface VoterDeps {
   readonly nodeName: string;
   readonly address: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Collects the warnings that `scalebus status` shows. */
   readonly concerns: NodeHealth;
+  /** The node's data directory, or `undefined` if it has none. */
   readonly storage: NodeStorage | undefined;
   readonly dial: DialChannel;
   /** Returns an id that no other voter or client has. */

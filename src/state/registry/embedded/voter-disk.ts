@@ -1,3 +1,9 @@
+/**
+ * The disk storage of a voter, which is a node that keeps the embedded registry by Raft. The `VoterDriver` appends its
+ * votes and Raft entries as records of one log. A checkpoint is a series of records with the voter's whole state, and
+ * makes all earlier records obsolete. A *mark* outside the log notes the log's length, so that a lost tail is detected
+ * at the next start.
+ */
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
 import { LogScrubber, type LogScrubberDeps } from '../../../io/storage/log-scrubber.js';

@@ -42,13 +42,14 @@ export interface VoterListener {
 }
 
 /**
- * The driver of one voter. It connects the pure `RaftMachine` and the `ReplicatedState` to the disk, the timers and the
- * channels to other voters. `RegistryServer` creates it, and passes it Raft messages and client requests.
+ * Runs one voter, which is a node that keeps the embedded registry by Raft. It connects the pure `RaftMachine` and the
+ * `ReplicatedState` to the disk, the timers and the channels to other voters. `RegistryServer` creates it, and passes
+ * it Raft messages and client requests.
  *
  * Clients are served only while `#service` exists. It is created when this voter leads and has committed its whole log,
  * and discarded when leadership ends or a transfer begins. Messages, ticks and completed writes reach the machine
- * through `#guard`, and are followed by a flush. A leader defers the flush to the end of the event-loop turn, to batch
- * its work.
+ * through `#guard`, and are followed by a flush, in which the machine writes and sends what it has collected. A leader
+ * defers the flush to the end of the event-loop turn, to batch its work.
  *
  * Any failed write or exception stops the driver for good. It can no longer know what is on its disk, so it must send
  * no more messages.
@@ -69,7 +70,10 @@ export class VoterDriver {
   #majorityAt = 0;
   /** Estimated memory of the entries applied since the last checkpoint. It triggers the next snapshot. */
   #grownBytes = 0;
-  /** Number of checkpoints that are not yet synced. */
+  /**
+   * Number of checkpoints that are not yet synced. A checkpoint is the voter's whole state on disk, and replaces the
+   * records before it.
+   */
   #pendingCheckpoints = 0;
   /** The commit index and number of voters at the last `#mark`, and its time. */
   #marked = { commit: 0, voters: 0, at: -Infinity };
@@ -295,8 +299,8 @@ export class VoterDriver {
   }
 
   /**
-   * Schedules the next tick on the shared heartbeat grid. An election timeout gets its own timer, because on the grid
-   * all voters would start their elections at the same moment.
+   * Schedules the next tick at the next multiple of the heartbeat interval (the grid). An election timeout gets its own
+   * timer, because on the grid all voters would start their elections at the same moment.
    */
   #setTimer(): void {
     const { clock } = this.#deps;
@@ -341,6 +345,10 @@ export class VoterDriver {
     }
   }
 
+  /**
+   * Stores the commit index, and then the length of the log (the `LogMark`), by which a restart detects a truncated
+   * log.
+   */
   async #mark(): Promise<void> {
     const { commit, log } = this.machine;
     const { clock, logger } = this.#deps;
@@ -354,6 +362,7 @@ export class VoterDriver {
       .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
   }
 
+  /** Replaces the committed entries with a snapshot. With `erases`, none of them remains in the log or on the disk. */
   #compact(erases = false): Promise<void> {
     const { commit: index, log } = this.machine;
     const term = must(log.termAt(index), 'the term of a committed entry');

@@ -39,8 +39,9 @@ export function decodePeerMessage(bytes: Uint8Array): PeerMessage | undefined {
 }
 
 /**
- * The channels from one voter to the others. A request is sent on a channel dialed to the peer's address, and the
- * response returns on the same channel.
+ * Carries the Raft messages of one voter of the embedded registry to the other voters, and tracks which of them
+ * respond. A channel is a two-way message connection. A request is sent on a channel dialed to the peer's address, and
+ * the response returns on the same channel.
  *
  * A voter that has moved can dial the others before DNS lets them dial it. So until an outgoing channel has delivered a
  * message, each request is also sent on the peer's incoming channel. Raft tolerates duplicates, and all releases accept

@@ -1,3 +1,8 @@
+/**
+ * The disk format of a voter, which is a node that keeps the embedded registry by Raft. Its state is a log of records
+ * whose `topic` is the record type. A checkpoint (`begin`, any number of `part`, `end`) holds the whole state, and
+ * `vote`, `entry` and `commit` records change it. At startup, `VoterReplay` rebuilds the state from them.
+ */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { RaftSnapshot, StoredVote } from '../machine/raft/raft-effects.js';

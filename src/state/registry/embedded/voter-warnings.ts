@@ -1,3 +1,7 @@
+/**
+ * The warnings about the embedded registry that `scalebus status` shows to the operator. Voters are the nodes that keep
+ * the registry by Raft, and it works only while a majority of them respond.
+ */
 import type { Concern, HealthFinding } from '../../../host/node-health.js';
 import type { Voter } from '../machine/raft/raft-entry.js';
 import { stateLimits } from '../machine/replicated-state.js';
@@ -32,8 +36,9 @@ export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string
 }
 
 /**
- * Reports a difference between the voters in the options and the actual ones. Only too few voters is a risk. After a
- * voter was replaced or removed, running nodes have the old option until they restart, which is harmless.
+ * Reports a difference between the voters in the options (`named`, where `self` means this node alone) and the actual
+ * ones. Only too few voters is a risk. After a voter was replaced or removed, running nodes have the old option until
+ * they restart, which is harmless.
  */
 export function compareVoters(named: readonly string[] | 'self', voters: readonly string[]): readonly HealthFinding[] {
   if (named === 'self' || named.length === 0) return [];

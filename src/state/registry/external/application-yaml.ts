@@ -1,3 +1,8 @@
+/**
+ * Lets a node take its registry options, such as the address of ZooKeeper or etcd, from the YAML file of a Spring
+ * application. It translates Spring's property names and `${NAME:default}` placeholders. A *store* is the system that
+ * holds the registry, and has a nested block of its own in the file.
+ */
 import { isRecord } from '../../../config/field-errors.js';
 import type { Variables } from '../../../config/field.js';
 import { read } from '../../../config/read.js';

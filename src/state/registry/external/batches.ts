@@ -11,7 +11,11 @@ interface QueuedItem<Item, Result> {
 
 const waitingMax = 20_000;
 
-/** Runs one batch at a time. Items that arrive meanwhile form the next batch, so many calls share one transaction. */
+/**
+ * Groups the reads or commits of the SQL and ZooKeeper registry backends, so that many calls share one round trip or
+ * transaction. One batch runs at a time, and the items that arrive meanwhile form the next one. An item that has waited
+ * for `timeoutMs` is rejected without being run.
+ */
 export class Batches<Item, Result> {
   readonly #context: RegistryContext;
   readonly #sizeMax: number;

@@ -14,13 +14,18 @@ export interface HistoryPage {
   readonly history: readonly Revision[];
 }
 
+/** One watch, and the revision up to which it has received the changes. */
 interface Cursor {
   readonly path: string;
   readonly follower: ChangeFollower;
   revision: number;
 }
 
-/** Serves all watches of a node from a single reader of the store's change history. */
+/**
+ * Serves all registry watches of a node from a single reader of the store's change history. The SQL and ZooKeeper
+ * backends use it, and call `poll` whenever there may be new commits. A follower is the callback of one watch, and has
+ * nothing to do with Raft. Each gets the changes at or below its path, in revision order.
+ */
 export class Followers {
   readonly #read: (afterRevision: number) => Promise<HistoryPage>;
   readonly #cursors = new Set<Cursor>();

@@ -4,7 +4,10 @@ import { ClusterError } from '../../../base/errors.js';
 import type { ClientTls } from '../../../io/tls/tls-options.js';
 import type { ServerListOptions } from '../store-options.js';
 
-/** The servers of an external store. The current one is used until it fails, and then the next one. */
+/**
+ * The addresses of the etcd or ZooKeeper servers that hold the registry. The current one is used until it fails, and
+ * then the next one.
+ */
 export class ServerList {
   /** The path of the namespace, such as `/apps/scalebus`. */
   readonly root: string;

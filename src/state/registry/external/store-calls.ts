@@ -1,3 +1,4 @@
+/** Helpers for the backends that keep the registry in an external store: etcd, ZooKeeper or an SQL database. */
 import { after, type Clock } from '../../../base/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { within } from '../../../base/time/waiting.js';

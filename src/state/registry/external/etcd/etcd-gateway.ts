@@ -26,7 +26,10 @@ const setupErrors: readonly (readonly [response: RegExp, advice: string])[] = [
 const quotaMessage =
   'etcd has reached its quota; run etcdctl compact, defrag and alarm disarm, and start it with --auto-compaction-retention=1h';
 
-/** Client for the JSON gateway of etcd 3.4 or later. It retries a call only if the server certainly did not run it. */
+/**
+ * The HTTP client through which `EtcdBackend` reaches the JSON gateway of etcd 3.4 or later. It logs in, fails over
+ * between the servers, and converts their errors. It retries a call only if the server certainly did not run it.
+ */
 export class EtcdGateway {
   readonly root: string;
   readonly #context: RegistryContext;

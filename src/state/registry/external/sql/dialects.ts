@@ -1,3 +1,4 @@
+/** Adapts the MySQL and PostgreSQL drivers to one interface, for the backend that keeps the registry in SQL tables. */
 import type { Socket } from 'node:net';
 import { readField } from '../../../../base/errors.js';
 import { type DatabaseLogin, loadMysqlDriver, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';

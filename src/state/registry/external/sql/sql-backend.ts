@@ -35,7 +35,11 @@ export async function connectSql(
   return new SqlBackend(context, await (type === 'mysql' ? loadMysql() : loadPostgresql()), options);
 }
 
-/** Stores the registry in four SQL tables. Only the database's clock decides when a session expires. */
+/**
+ * Stores the registry in four SQL tables: `keys`, `changes` (the history that watches poll), `sessions`, and `head`,
+ * whose single row has the current revision and serves as the write lock. A session keeps the locks and ephemeral keys
+ * of a node for as long as the node renews it. Only the database's clock decides when it expires.
+ */
 class SqlBackend implements RegistryBackend {
   readonly #nodeName: string;
   readonly #prefix: string;
@@ -142,6 +146,7 @@ class SqlBackend implements RegistryBackend {
     for (const [id] of rows) await this.#endSession(columnToString(id), isExpired);
   }
 
+  /** Deletes a session and its ephemeral keys, if its row meets the SQL expression `condition`. */
   async #endSession(id: string, condition: string): Promise<void> {
     await this.#commitInTransaction(async (query) => {
       const { count } = await query(`DELETE FROM ${this.#prefix}_sessions WHERE id = ? AND ${condition}`, [id]);
