@@ -14,7 +14,11 @@ interface Revision {
 const halfRevisionsMax = 5000;
 const halfCharactersMax = 0x0100_0000;
 
-/** Retains the recent changes, and delivers changes to the listeners of each path. */
+/**
+ * Serves the watches on a `KeyStore`, which holds the registry's keys. A listener gets the changes at or below its
+ * path. Recent changes are retained, so that a watch can resume from an earlier revision (commit number), for example
+ * after a reconnect.
+ */
 export class ChangeFeed {
   readonly #listeners = new Map<string, Set<ChangeListener>>();
   #older: readonly Revision[] = [];

@@ -1,3 +1,9 @@
+/**
+ * Evaluates registry commits for the SQL and ZooKeeper backends, which then write the outcome in one transaction. A
+ * commit is a list of writes that take effect together, and only if each of its conditions holds. A condition names the
+ * revision that a key must have, where 0 means that the key must not exist. A put can bind its key to a session, which
+ * must still be open.
+ */
 import type { CommitResult, RegistryChange, RegistryCommit, RegistryEntry } from '../api/registry-backend.js';
 
 /** The changes of one commit. */

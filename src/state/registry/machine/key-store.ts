@@ -9,8 +9,12 @@ export interface KeyStoreContent extends RegistryListing {
 }
 
 /**
- * The registry's keys, revisions and sessions. It is deterministic: the same calls in the same order give the same
- * state. It has no clock, so its owner must close expired sessions.
+ * The in-memory contents of the embedded registry: its keys, revisions and sessions. Each voter applies the Raft log to
+ * one. The revision counts the commits. A session stands for a live client, and closing it deletes the keys that are
+ * bound to it, such as locks.
+ *
+ * The store is deterministic: the same calls in the same order give the same state. It has no clock, so its owner must
+ * close expired sessions.
  */
 export class KeyStore {
   readonly feed: ChangeFeed;

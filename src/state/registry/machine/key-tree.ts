@@ -10,7 +10,10 @@ export function isWithin(path: string, root: string): boolean {
   return root === '/' || (path.startsWith(root) && (path.length === root.length || path[root.length] === '/'));
 }
 
-/** Entries indexed by path. Listing a path takes time proportional to the number of keys below it. */
+/**
+ * Registry entries, indexed by paths such as `/a/b`. Listing a path takes time proportional to the number of keys below
+ * it.
+ */
 export class KeyTree {
   readonly #entries = new Map<string, RegistryEntry>();
   readonly #children = new Map<string, Set<string>>();

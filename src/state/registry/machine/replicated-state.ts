@@ -6,8 +6,9 @@ import { KeyStore } from './key-store.js';
 import type { Command, CommandBatch } from './requests.js';
 
 /**
- * The outcome of a command. A number is as in `Result.value`. `full`: refused because the registry is full.
- * `forgotten`: not run, because it may have run before and its result was evicted.
+ * The outcome of a command. A number is the revision of a commit, 0 for a commit whose condition failed or whose
+ * session has ended, and 1 for opening or closing a session. `full`: refused because the registry is full. `forgotten`:
+ * not run, because it may have run before and its result was evicted.
  */
 export type Outcome = number | 'full' | 'forgotten';
 
@@ -31,8 +32,9 @@ export function sessionId(client: string, commandId: number): string {
 }
 
 /**
- * The state that the voters build from the Raft log: the keys, and the cached results of commands that clients may
- * retry. The cache ensures that a command runs at most once.
+ * The state that each voter of the embedded registry builds from the Raft log: the keys, and the cached results of
+ * commands. A client that gets no response, for example because the leader changed, sends its command again. The cache
+ * ensures that the command still runs at most once.
  */
 export class ReplicatedState {
   readonly store: KeyStore;
@@ -74,6 +76,10 @@ export class ReplicatedState {
     return writer.view();
   }
 
+  /**
+   * Applies the log entry at `index`. A batch with an empty `client` holds the leader's own commands, whose outcomes
+   * are neither cached nor passed to `report`.
+   */
   apply(index: number, batch: CommandBatch, report?: (command: Command, outcome: Outcome) => void): void {
     const { client, commands } = batch;
     if (client === '') {

@@ -1,3 +1,7 @@
+/**
+ * The requests that a node, as a client of the embedded registry, sends to the voters (the nodes that run Raft), and
+ * their binary encoding. Commands change the state, and queries do not go through the Raft log.
+ */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { RegistryCommit } from '../api/registry-backend.js';
 import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } from './key-format.js';
@@ -5,7 +9,10 @@ import { nameBytesMax, readCommit, readOptional, writeCommit, writeOptional } fr
 /** The first byte of a message. A future format must use new numbers. */
 export const messageKinds = { raft: 1, commands: 2, queries: 3, answers: 4 } as const;
 
-/** A request that goes through the Raft log. */
+/**
+ * A request that goes through the Raft log: a commit, or the opening or closing of a session. With `listPath`, the
+ * response to a commit also lists the keys at and below that path.
+ */
 export type Command =
   | {
       readonly type: 'commit';
@@ -46,8 +53,8 @@ const queryTypes = [
 ] as const;
 
 /**
- * A request that is not written to the log as a command. `enlist` makes a node prepare to become a voter. `add` and
- * `remove` change the voters.
+ * A request that is not written to the log as a command. `follow` and `unfollow` start and end a watch, and `renew`
+ * extends a session. `enlist` makes a node prepare to become a voter. `add` and `remove` change the voters.
  */
 export interface Query {
   readonly type: (typeof queryTypes)[number];

@@ -1,3 +1,7 @@
+/**
+ * The responses that the voters of the embedded registry (the nodes that run Raft) send to their clients, and their
+ * binary encoding. The `id` of a response is that of its request. A watch gets any number of `changes` responses.
+ */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { type ErrorCode, isErrorCode } from '../../../base/errors.js';
 import type { RegistryChange, RegistryListing } from '../api/registry-backend.js';

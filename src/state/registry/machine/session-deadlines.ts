@@ -5,8 +5,9 @@ import type { KeyStore } from './key-store.js';
 const stallMs = 1000;
 
 /**
- * Tracks when sessions expire. The deadlines exist only on the leader, and a new leader gives every session its full
- * timeout.
+ * Tracks when the sessions of the embedded registry expire. A node renews its session to show that it is alive. If it
+ * stops, the Raft leader closes the session, which releases the node's locks and deletes its ephemeral keys. The
+ * deadlines exist only on the leader, and a new leader gives every session its full timeout.
  */
 export class SessionDeadlines {
   readonly #sessions: KeyStore['sessions'];

@@ -8,10 +8,15 @@ import type { SqlDialect, SqlQuery, SqlValue } from './dialects.js';
 const format = 1;
 const retainedRevisions = 10_000;
 const pageRevisionsMax = 128;
+/** The columns of both `keys` and `changes`. In `changes`, a NULL `value` (`row[2]`) means that the key was deleted. */
 const columns = 'revision, path, value, created, session_id';
 const between = 'revision > ? AND revision <= ?';
 
-/** The SQL statements for the keys and their change history. docs/reference/formats.md describes the tables. */
+/**
+ * The SQL statements with which the SQL backend of the registry reads and writes its tables
+ * (docs/reference/formats.md). `keys` has the current entries, and `changes` the recent commits, which watches poll.
+ * The single row of `head` has the current revision, which is the number of the last commit.
+ */
 export class SqlTables {
   readonly #prefix: string;
   readonly #dialect: SqlDialect;
@@ -148,8 +153,8 @@ export class SqlTables {
   }
 
   /**
-   * Selects rows together with the head revision. No row is newer than that revision, but older ones may be missing:
-   * see `#readSettled`.
+   * Selects rows together with the head revision. No row is newer than that revision, but rows of commits that finished
+   * just as the statement began may be missing.
    */
   async #select(
     query: SqlQuery,

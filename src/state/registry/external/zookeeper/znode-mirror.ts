@@ -15,8 +15,12 @@ export interface ZnodeChange {
 }
 
 /**
- * An in-memory mirror of the registry's keys and recent history. ZooKeeper itself has no history, and cannot read a
- * tree atomically.
+ * An in-memory mirror of a registry that is stored in ZooKeeper: its keys and their recent history. ZooKeeper itself
+ * has no history, and cannot read a tree atomically, so the backend serves reads and watches from here. `ZnodeStore`
+ * keeps it up to date.
+ *
+ * Each key is stored in a znode, which is a node of ZooKeeper's tree. A transaction is one atomic write to ZooKeeper,
+ * and can hold several commits, each with its own revision.
  */
 export class ZnodeMirror {
   readonly keys: KeyTree = new KeyTree();

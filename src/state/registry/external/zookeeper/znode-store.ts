@@ -13,8 +13,11 @@ const dataLossMessage =
 const restoredMessage = 'the servers have come back with older data than this node has seen: restart all nodes';
 
 /**
- * Reads and writes the znodes that docs/reference/formats.md describes, and mirrors them in memory. Each transaction
- * updates the `head` znode conditionally on its version, which serializes the writers. Calls must not overlap.
+ * Reads and writes the registry's znodes (the nodes of ZooKeeper's tree) for `ZookeeperBackend`, and mirrors them in
+ * memory. Below the root, `keys` has the entries, `changes` the commits of each recent transaction, `sessions` the open
+ * sessions, and `head` the number of transactions and the revision. docs/reference/formats.md has the details.
+ *
+ * Each transaction updates `head` conditionally on its version, which serializes the writers. Calls must not overlap.
  */
 export class ZnodeStore {
   readonly #client: ZookeeperClient;

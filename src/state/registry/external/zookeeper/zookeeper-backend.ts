@@ -27,8 +27,12 @@ import { WatchedTls } from '../../../../io/tls/certificates.js';
 const sweepPauseMs = 500;
 
 /**
- * Stores the registry in ZooKeeper. A session is an ephemeral znode. When it ends, any node deletes its keys with
- * normal commits, so that all watches see it.
+ * Stores the registry in ZooKeeper. Reads and watches are served from a mirror of all keys in this node's memory.
+ * Before a read that must not be stale, a *barrier* waits until the connected server has every confirmed write, and the
+ * mirror is refreshed.
+ *
+ * A registry session, which keeps the locks and ephemeral keys of a node, is an ephemeral znode. Its keys are ordinary
+ * znodes. When it ends, any node deletes them with normal commits, so that all watches see it.
  */
 export class ZookeeperBackend implements RegistryBackend {
   readonly #context: RegistryContext;

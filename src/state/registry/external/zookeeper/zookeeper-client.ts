@@ -63,8 +63,10 @@ const errorMessages = new Map([
 ]);
 
 /**
- * One ZooKeeper session, which fails over between servers. It sends no pings, so only calls keep it alive. After it
- * expires, the next call opens a new one.
+ * A minimal ZooKeeper client for the registry. It holds one ZooKeeper session, which fails over between servers. It
+ * sends no pings, so only calls keep the session alive. After it expires, the next call opens a new one.
+ *
+ * A znode is a node of ZooKeeper's tree, and a zxid is the 64-bit number of one of its transactions.
  */
 export class ZookeeperClient {
   /**
@@ -90,7 +92,10 @@ export class ZookeeperClient {
     this.sessionMs = deps.sessionMs;
   }
 
-  /** Builds a create operation. With a login, only that user has access to the znode. */
+  /**
+   * Builds a create operation. Its last fields are an access list with one entry, and ZooKeeper's flags for `mode`.
+   * With a login, only that user has access to the znode.
+   */
   createOperation(path: string, text: string, mode: 'lasting' | 'ephemeral-sequential' = 'lasting'): Operation {
     const identity = this.#deps.login === undefined ? ['world', 'anyone'] : ['auth', ''];
     return [operations.create, path, text, 1, allPermissions, ...identity, mode === 'lasting' ? 0 : 3];

@@ -10,7 +10,10 @@ import type { ConnectTls } from '../../../../io/tls/tls-options.js';
 /** The request id (xid) of a watch notification. */
 const notification = -1;
 
-/** One connection to the current server. ZooKeeper responds in request order. */
+/**
+ * One TCP or TLS connection of a `ZookeeperClient` to the current server. ZooKeeper responds in request order, so
+ * responses are matched to requests by a queue. `onWatch` is called when the server reports a change to watched data.
+ */
 export class ZookeeperSocket {
   readonly #clock: Clock;
   readonly #socket: Socket;

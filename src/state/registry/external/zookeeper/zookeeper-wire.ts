@@ -1,3 +1,4 @@
+/** The subset of ZooKeeper's binary client protocol that the registry's ZooKeeper backend needs. */
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 
@@ -45,7 +46,10 @@ export function writePacket(fields: readonly Field[]): Uint8Array {
   return packet;
 }
 
-/** Combines several operations into one atomic `multi`. */
+/**
+ * Combines several operations into one atomic `multi`. Each is preceded by a header of opcode, done flag and error
+ * code, and the header `-1, true, -1` ends the list.
+ */
 export function multi(parts: readonly Operation[]): Operation {
   return [operations.multi, ...parts.flatMap(([code, ...fields]) => [code, false, -1, ...fields]), -1, true, -1];
 }

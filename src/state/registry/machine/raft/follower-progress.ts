@@ -1,13 +1,16 @@
 import type { MonotonicMs } from '../../../../base/clock.js';
 
-/** The leader's view of one follower's replication progress. */
+/** A Raft leader's view of one follower's replication progress. */
 export class FollowerProgress {
   readonly id: string;
   /** Highest index that is known to match the leader's log and to be synced on the follower (Raft's matchIndex). */
   match = 0;
   /** Index of the next entry to send (Raft's nextIndex). */
   next: number;
-  /** The latest round to which the follower has responded. */
+  /**
+   * The latest round to which the follower has responded. The leader numbers its heartbeats as rounds, and followers
+   * echo the number.
+   */
   round = 0;
   /** When the follower last responded, or when the leader began to track it. */
   heardAt: MonotonicMs;

@@ -1,3 +1,7 @@
+/**
+ * The contract between `RaftMachine`, the pure Raft implementation of the embedded registry, and the driver that does
+ * its disk and network I/O. A voter is one member of the Raft group.
+ */
 import type { RaftEntry, Voter } from './raft-entry.js';
 import type { RaftMessage } from './raft-message.js';
 

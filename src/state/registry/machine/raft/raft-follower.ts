@@ -15,15 +15,18 @@ export interface FollowerContext {
 }
 
 /**
- * The follower role, for one leader in one term. It accepts the leader's entries and snapshots, and acknowledges them
- * once they are synced.
+ * The Raft follower role, for one leader in one term. `RaftMachine` creates it when it learns of a leader. It accepts
+ * the leader's entries and snapshots, and acknowledges them once they are synced to disk.
  */
 export class RaftFollower {
   readonly #context: FollowerContext;
   readonly #receiver = new SnapshotReceiver();
   /** Highest index that is known to match the leader's log, or -1 before the first match. */
   #matched = -1;
-  /** The highest round received from the leader. Acknowledgements echo it. */
+  /**
+   * The highest round (heartbeat number) received from the leader. Acknowledgements echo it, so that the leader can
+   * confirm that it still leads.
+   */
   #round = 0;
 
   constructor(context: FollowerContext) {

@@ -3,7 +3,11 @@ import type { RaftEffects, RaftSnapshot } from './raft-effects.js';
 import type { RaftEntry } from './raft-entry.js';
 import { entryBytes, RaftLog } from './raft-log.js';
 
-/** A voter's log, together with how much of it is synced and how much is committed. */
+/**
+ * The Raft log of one voter, together with how much of it is synced to disk and how much is committed. The leader and
+ * follower roles both append and commit through it. It requests the disk writes, and applies committed entries, through
+ * `RaftEffects`.
+ */
 export class RaftJournal {
   readonly log: RaftLog;
   readonly #effects: RaftEffects;
