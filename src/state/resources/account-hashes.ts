@@ -10,9 +10,10 @@ import type { Digest } from './read-sources.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
 /**
- * Returns a fingerprint that changes with an account's password hash, or `undefined` if the account is not a resource.
- * It does not reveal the salt, so passwords cannot be guessed against it. Keys and variables have no salt, so they do
- * not affect it.
+ * Returns the *mark* of an account: a fingerprint that changes with its password hash, or `undefined` if the account is
+ * not a resource. An API token stores the mark of its creator, so that a new password ends the token. The mark does not
+ * reveal the salt, so passwords cannot be guessed against it. Keys and variables have no salt, so they do not affect
+ * it.
  */
 export type FindPasswordMark = (account: string) => Promise<string | undefined>;
 
@@ -22,7 +23,10 @@ export function accountToId(login: string): string {
   return `account/${toClusterName(tenant, account)}`;
 }
 
-/** Reads and caches the password hashes of stored `account` resources. */
+/**
+ * Reads and caches the password hashes in the YAML of stored `account` resources, for `ResourceEditor`. `pause` yields
+ * to the event loop while a document is parsed.
+ */
 export class AccountHashes {
   readonly #clock: Clock;
   readonly #pause: () => Promise<void>;
@@ -34,8 +38,8 @@ export class AccountHashes {
   }
 
   /**
-   * Rejects with `invalid-options` if a new hash is so costly to verify that it would delay other logins. A hash that
-   * is already stored is accepted.
+   * Rejects with `invalid-options` if a new hash is so costly to verify that it would delay other logins. It is called
+   * for the documents of tenants. A hash that is already stored, in `known`, is accepted.
    */
   async refuseCostly(changed: readonly StoredResource[], known: ResourceSet): Promise<void> {
     for (const resource of changed.filter(({ id }) => kindOf(id) === 'account')) {

@@ -1,3 +1,8 @@
+/**
+ * The public types of `node.resources`. A resource is a YAML document, such as a rule or an account, that is stored in
+ * the registry and run by the nodes that it selects. Its id is `kind/name`, and its kind is the code that checks and
+ * runs it. Each command that changes resources is one commit, whose number is its revision.
+ */
 import type { Unlisten } from '../../base/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';

@@ -5,8 +5,11 @@ import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';
 
 /**
- * Rejects with `conflict` unless the resources match the YAML or revisions in each source's `before`. Rendering YAML is
- * asynchronous, so this resolves with a synchronous check to repeat at commit time.
+ * Optimistic locking for `apply`, so that two people who edit a resource do not overwrite each other. The `before` of a
+ * source says which YAML or revision its author saw, and this rejects with `conflict` if a resource differs now.
+ *
+ * `show` renders the YAML of a resource as users see it. That is asynchronous, so this resolves with a synchronous
+ * check to repeat at commit time.
  */
 export async function compareBefore(
   sources: readonly ResourceSource[],

@@ -14,8 +14,11 @@ export interface ConfigWatcher {
 type Watchers = Map<ConfigWatcher, string | undefined>;
 
 /**
- * The `config.watch` subscriptions of one node. Each watched name is registered as its own kind, because it has its own
- * schemas.
+ * Delivers the values of `config` resources, which hold a program's own settings, to the `node.config.watch` calls of
+ * this node.
+ *
+ * A kind is the code that checks and runs resources. Each watched name has its own schemas, so it is registered through
+ * `setKind` as a kind of its own, `config/NAME`. Starting or updating that resource calls the watchers.
  */
 export class ConfigWatchers {
   readonly #watchers = new Map<string, Watchers>();
@@ -54,7 +57,10 @@ export class ConfigWatchers {
     };
   }
 
-  /** Delivers the value to each watcher that has not applied it yet. If one throws, the others still get it. */
+  /**
+   * Delivers the value to each watcher that has not applied it yet. If one throws, the others still get it. `document`
+   * is `undefined` if the config was removed.
+   */
   async #deliver(id: string, document: ResourceDocument | undefined): Promise<void> {
     const watchers: Watchers = this.#watchers.get(id) ?? new Map();
     const version = document === undefined ? undefined : JSON.stringify([document.fields, document.texts]);

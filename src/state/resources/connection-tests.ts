@@ -16,9 +16,13 @@ export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind
 /** Limit on the documents in one request, and on concurrent tests on one node. Each test may open 32 connections. */
 const testsMax = 10;
 
-/** Tests the connections to the servers that documents name, without applying the documents. */
+/**
+ * Implements `scalebus bridge test`: checks that the servers named in bridge documents can be reached, without applying
+ * the documents. A draft is a document that is validated but not committed.
+ */
 export class ConnectionTests {
   readonly #deps: TestDeps;
+  /** Counts the running tests, and rejects those beyond `testsMax`. */
   readonly #backlog = new Backlog('too many connections are being tested: try again when those are done');
 
   constructor(deps: TestDeps) {

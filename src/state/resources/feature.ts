@@ -1,3 +1,8 @@
+/**
+ * Declares the feature `resources`. A resource is a YAML document, such as a rule, a bridge or an account, that
+ * `scalebus apply` stores in the registry. Each node that it selects runs it, so a cluster can be changed without a
+ * restart.
+ */
 import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { registry } from '../registry/feature.js';

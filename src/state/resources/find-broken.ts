@@ -1,3 +1,9 @@
+/**
+ * Finds the side effects of a change of resources, which `apply` and `diff` show to the user without rejecting the
+ * change. A kind of resource can *follow* another kind, which means that its documents refer to those: a rule reads the
+ * properties of a product. If a product loses a property, the rules that read it are reported as broken. Warnings are
+ * about documents that are valid, but probably do not do what their author expects.
+ */
 import { withYaml } from '../../config/yaml.js';
 import { toOwnName } from '../../base/tenant-names.js';
 import { finishWithPauses } from '../../base/time/slices.js';

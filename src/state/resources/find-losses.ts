@@ -1,3 +1,10 @@
+/**
+ * Determines which stored data a change of resources would discard, such as the old records of a stream whose retention
+ * is shortened. `ResourceEditor` shows these *losses* to the user, and stores a *grace period* with the commit: for one
+ * day the nodes still apply the earlier retention limits, so that a rollback can restore the data.
+ *
+ * A *purge* deletes the data immediately. It is stored as a grace period without `limits`.
+ */
 import { createYield } from '../../base/time/turns.js';
 import { type GracePeriod, graceMs } from '../../host/data-owners.js';
 import type { DataLoss, ResourceDocument } from '../../host/resource-kind.js';
@@ -69,6 +76,7 @@ async function mayRestore(
   );
 }
 
+/** Whether the resource is a rule or an alarm receiver. */
 function hasRoles(id: string): boolean {
   return /^(?:rule|receiver)\//.test(id);
 }
@@ -88,8 +96,8 @@ export function withPurges(
 }
 
 /**
- * The loss to assume if two versions cannot be compared. A tenant's rules and receivers get no grace period, so that
- * they retain nothing beyond its quota.
+ * The loss to assume if two versions cannot be compared. Empty `limits` retain everything during the grace period. A
+ * tenant's rules and receivers get no grace period, so that they retain nothing beyond its quota.
  */
 function toUnknownLoss(id: string): DataLoss {
   const messages = ['possibly some of its data, because this node cannot compare the two versions'];

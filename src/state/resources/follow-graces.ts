@@ -11,8 +11,12 @@ import { tenantOf } from './stored-resource.js';
 const sweepIntervalMs = 10_000;
 
 /**
- * Makes the resources and their grace periods available to this node's stores. It also deletes the data of deleted
- * rules and receivers when their grace periods end.
+ * Connects the stores of this node to the resources that own their data. After a commit discards data, for example by
+ * deleting a rule, the data stays on disk for a *grace period* of one day, so that a rollback can restore it.
+ *
+ * This function gives the stores access to the resources and their grace periods in `mirror`, the node's replica of the
+ * resources. It also sweeps periodically, to delete the data of deleted rules and alarm receivers whose grace periods
+ * have ended.
  */
 export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   const { clock, logger } = host.parts;
@@ -83,6 +87,7 @@ async function sweep(host: FeatureHost): Promise<void> {
   await removeBacklogs(host);
 }
 
+/** Deletes the streams in which reports waited for a rule, if that rule is deleted and its grace period has ended. */
 async function removeBacklogs(host: FeatureHost): Promise<void> {
   const owners = dataOwnersOf(host);
   const streams = host.find(streamsFeature)?.streams;

@@ -1,3 +1,11 @@
+/**
+ * Keeps plain-text passwords out of the stored `account` resources, by replacing them with hashes in the YAML before a
+ * commit.
+ *
+ * The *owner* of an account, the person who logs in with it, can also set a new password. This *chosen* password must
+ * survive when the operator applies the original file again. So the resource records which password it has replaced,
+ * and the chosen one stays as long as the file still has that old password.
+ */
 import { isAlias, isMap, isNode, isScalar, type Pair, type Scalar } from 'yaml';
 import { passwordLengthMin } from '../../cluster/access/options.js';
 import { isPasswordHash, type Passwords } from '../../cluster/access/passwords.js';

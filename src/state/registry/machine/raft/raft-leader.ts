@@ -23,8 +23,10 @@ export interface LeaderContext {
 }
 
 /**
- * Why a membership change was refused. `busy`: another change or a transfer is in progress, or the leader has not yet
- * committed in its term.
+ * Why a change of the voters was refused.
+ * - `busy`: another change or a transfer is in progress, or the leader has not yet committed in its term.
+ * - `known`: the voter to add is already listed. `full`: the list has `votersMax` voters.
+ * - `unknown`: the voter to remove is not listed. `last`: it is the only one.
  */
 export type VoterChangeRefusal = 'not-leader' | 'busy' | 'known' | 'unknown' | 'last' | 'full';
 

@@ -14,7 +14,10 @@ interface VoterSet {
   readonly voters: readonly Voter[];
 }
 
-/** The in-memory entries after the last compaction, and the voter lists that they define. */
+/**
+ * The Raft log of one voter in memory: the entries after the last compaction, and the voter lists (the members of the
+ * Raft group) that they define. Indexes begin at 1. This class does no I/O; `RaftJournal` tracks what is on disk.
+ */
 export class RaftLog {
   #start: LogStart;
   #entries: RaftEntry[] = [];
@@ -59,7 +62,7 @@ export class RaftLog {
     return must(this.#sets.at(-1), 'voters').index;
   }
 
-  /** Returns the voters that were in effect at `index`. */
+  /** Returns the voters that were in effect at `index`, which must not be before `start`. */
   votersAt(index: number): readonly Voter[] {
     return must(
       this.#sets.findLast((set) => set.index <= index),

@@ -1,3 +1,7 @@
+/**
+ * The Raft messages between the voters of the embedded registry, and their binary encoding. Names such as AppendEntries
+ * are those of the Raft paper.
+ */
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { type RaftEntry, readEntry, readVoters, type Voter, writeEntry, writeVoters } from './raft-entry.js';
 
