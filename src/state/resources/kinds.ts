@@ -1,3 +1,8 @@
+/**
+ * The built-in resource kinds for access control. A resource is a YAML document that nodes run, and its kind is the
+ * code that checks and starts it. Running an `account`, a `role` or a `tenant` means entering it into `access`, the
+ * node's live table of credentials and permissions.
+ */
 import { createHash } from 'node:crypto';
 import type { LiveAccess } from '../../cluster/access/live-access.js';
 import { ClusterError } from '../../base/errors.js';
@@ -43,6 +48,9 @@ export function createKinds(
   { findCommitMs }: KindContext,
 ): Record<string, ResourceKind> {
   const { access } = host.options;
+  /**
+   * Returns the time of the last commit if this node has learned of it so late that there may be logins from after it.
+   */
   const findLate = (): LateChange | undefined => {
     const atMs = findCommitMs();
     return atMs !== undefined && isReceivedLate(atMs, host.parts.clock.wallMs())

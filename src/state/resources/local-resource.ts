@@ -33,8 +33,11 @@ const backoff: Backoff = { backoffMs: 50, backoffMaxMs: 30_000 };
 const waitingTriesMax = 6;
 
 /**
- * Reconciles one resource on this node. It holds the desired version and the running instance, and reports why they
- * differ. `ResourceRunner` sets the desired version with `setDesired`, and calls `apply` when `dueAt` has passed. A failed
+ * Keeps one resource, such as a rule, running on this node in its desired version. It holds that version and the
+ * running instance, and reports why they differ. The *kind* of the resource is the code that checks, starts, updates
+ * and stops it.
+ *
+ * `ResourceRunner` sets the desired version with `setDesired`, and calls `apply` when `dueAt` has passed. A failed
  * attempt is retried with backoff. At most one call of the kind is in progress at a time.
  */
 export class LocalResource {

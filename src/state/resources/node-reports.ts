@@ -1,3 +1,8 @@
+/**
+ * Builds and collects the node reports behind `scalebus status` and `apply --wait`. A report says which revision
+ * (commit number) of the resources a node has applied, and the state of each resource there. It also lists the node's
+ * `parts`: the other things that must be ready before it accepts devices.
+ */
 import { retriedByCaller } from '../../cluster/rpc/machine/retry-policy.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { retryPauseMs } from '../../base/time/retry.js';
@@ -15,6 +20,7 @@ import { coreTag } from '../../host/node-version.js';
 import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import type { ReportQuery } from './commands/show-commit.js';
 
+/** The node, the `runner` that runs its resources, and the `mirror` that holds its replica of them. */
 export interface ReportSources {
   readonly node: HostNode;
   readonly runner: ResourceRunner;

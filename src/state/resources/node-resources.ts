@@ -37,8 +37,9 @@ export interface RunningResources {
 }
 
 /**
- * Implements `node.resources` and `node.config`. The feature is loaded only once the cluster has a registry, so
- * programs without one do not pay for it.
+ * Implements `node.resources` and `node.config`, with which a program applies and watches the YAML documents that the
+ * cluster runs. It is a lazy proxy for `RunningResources`. The feature is loaded only once the cluster has a registry,
+ * so programs without one do not pay for it.
  */
 export class NodeResources implements Resources, ClusterConfig {
   readonly #create: () => Promise<RunningResources>;
@@ -80,12 +81,12 @@ export class NodeResources implements Resources, ClusterConfig {
     this.#startup.add('resources', started);
   }
 
-  /** Implements `setAccountPassword`. */
+  /** Sets the password of an `account` resource, without checking permissions or the old password. */
   async setPassword(change: PasswordChange): Promise<ResourceCommit> {
     return (await this.#loaded()).setPassword(change);
   }
 
-  /** Implements `readPasswordMarks`. */
+  /** Resolves with a lookup of each account's password fingerprint, by which API tokens detect a changed password. */
   async readPasswordMarks(): Promise<FindPasswordMark> {
     return (await this.#loaded()).readPasswordMarks();
   }

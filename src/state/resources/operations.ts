@@ -1,3 +1,9 @@
+/**
+ * Declares the commands and HTTP routes for resources, the YAML documents that the cluster runs: `apply`, `diff`,
+ * `get`, `rollback`, `status` and others. In each operation, `wire` describes the RPC method that does the work on a
+ * node. `answer` handles the HTTP request, `relay` passes on the call of a command that uses a login instead of the
+ * cluster key, and `tenants` translates a tenant's call. `findAble` selects the nodes whose release supports an input.
+ */
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { escapeControls } from '../../base/log-text.js';

@@ -8,9 +8,10 @@ export function toPasswordFile(by: string): string {
 }
 
 /**
- * Throws `conflict` if a rollback without a revision must not undo this commit. Users and tenants can commit at any
- * time, so the operator may mean an earlier one. The history does not record the sender, so a commit that changes only
- * tenant resources counts as a tenant's.
+ * Guards a *plain* rollback of resources, which names no revision and so undoes the last commit. Users and tenants can
+ * commit at any time, so the operator may mean an earlier one. Throws `conflict` if the commit set a password, or
+ * changed only resources of tenants and `filter` names none of them. The history does not record the sender, so such a
+ * commit counts as a tenant's.
  */
 export function checkPlainRollback({ revision, note, changes }: LogCommit, filter: string | undefined): void {
   const refuse = (what: string): ClusterError =>

@@ -1,3 +1,8 @@
+/**
+ * The first step of `apply`: splits the YAML files (*sources*) into documents, and turns each into a resource that can
+ * be stored. It validates only the fields that all resources share, such as `kind`, `name`, `nodes` and `needs`. The
+ * other fields are checked later by the document's kind, which is the code that runs it.
+ */
 import { isMap } from 'yaml';
 import { ClusterError, readField } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
@@ -101,8 +106,9 @@ async function readSource(
 }
 
 /**
- * Extracts the YAML of one document. If the operator wrote it for a tenant, the surrounding comments are dropped,
- * because the tenant can read it and they may be about other tenants.
+ * Extracts the YAML of one document. `author` is the tenant that sent it, or `undefined` for the operator. If the
+ * operator wrote it for a tenant, the surrounding comments are dropped, because the tenant can read it and they may be
+ * about other tenants.
  */
 function cutSource(
   { text, tree: { contents } }: YamlDocument,

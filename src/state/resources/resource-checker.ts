@@ -1,3 +1,8 @@
+/**
+ * Validates resource documents before `ResourceEditor` commits them, so that an invalid one is never stored. Each
+ * document is checked by its *kind*, the code that would run it. A program can define kinds of its own, so the check
+ * runs on a node that the document selects, if one responds.
+ */
 import { withYaml } from '../../config/yaml.js';
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
@@ -48,7 +53,10 @@ export interface CheckerDeps {
 /** State shared by the checks of one batch of documents. */
 interface CheckBatch {
   readonly pause: () => Promise<void>;
-  /** The id of the document that made each claim, such as on a port. */
+  /**
+   * The id of the document that made each claim. A claim is a value that only one document may have, such as
+   * `port: 1883`.
+   */
   readonly claimed: Map<string, string>;
 }
 

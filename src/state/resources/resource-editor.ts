@@ -66,7 +66,8 @@ export interface EditorDeps extends LossDeps {
   /** Returns an alphanumeric id that no other writer generates. */
   readonly unique: () => string;
   /**
-   * Rejects if one of these new tenants has the name of a deleted one that may have left data. See deleted-tenants.ts.
+   * Rejects if one of these new tenants has the name of a deleted one that may have left data, which the new tenant
+   * would inherit.
    */
   readonly refuseDeleted: (tenants: readonly string[]) => Promise<void>;
   /** Logs a warning if data exists under the name of one of these new tenants. */
@@ -113,11 +114,14 @@ export interface EditOptions extends CommitOptions {
 
 /**
  * Implements the commands that read and change the cluster's resources, for `node.resources` and the resource service.
+ * A resource is a YAML document that nodes run, and its kind is the code that checks and runs it. Resources are stored
+ * in the registry as a log of commits. The *head* is the registry key that lists those commits, and `mirror` is this
+ * node's replica of the log.
  *
  * A change has two phases. First the documents are parsed, their secrets restored or hashed, and their kinds check
  * them, which may involve other nodes. That yields an `Edit`, a function from the current log to the next set of
- * resources. Then `#commit` runs the edit against the newest log, and writes the result on condition that the head key
- * is unchanged. If another node was faster, it runs the edit again.
+ * resources. Then `#commit` runs the edit against the newest log, and writes the result on condition that the head is
+ * unchanged. If another node was faster, it runs the edit again.
  *
  * The commits of one node are serialized. A commit is atomic, because it becomes visible only with the write of the
  * head. Parsing yields to the event loop, and its queue is bounded for each tenant.
@@ -172,7 +176,7 @@ export class ResourceEditor {
     return withBroken(this.#deps, (await findLosses(this.#deps, { log, next, changes: differences })).changes, next);
   }
 
-  /** Implements `setAccountPassword`. */
+  /** Sets the password of an `account` resource, without checking permissions or the old password. */
   async setPassword({ account, password, by }: PasswordChange): Promise<ResourceCommit> {
     const { mirror, passwords } = this.#deps;
     if (password.length < passwordLengthMin) {
@@ -190,7 +194,7 @@ export class ResourceEditor {
     return this.#commit(amend(edit, (given) => given.map((resource) => ({ ...resource, chosenPassword }))));
   }
 
-  /** Implements `readPasswordMarks`. */
+  /** Resolves with a lookup of each account's password fingerprint, by which API tokens detect a changed password. */
   async readPasswordMarks(): Promise<FindPasswordMark> {
     const { mirror, digest } = this.#deps;
     return this.#hashes.toMarks((await mirror.current()).log.resources, digest);
@@ -413,8 +417,9 @@ export class ResourceEditor {
   }
 
   /**
-   * Commits an edit, and adds warnings and broken dependents to the result. Without `options` there is no grace period,
-   * as for the removal of a tenant.
+   * Commits an edit, and adds warnings and broken dependents to the result. Data that it discards normally stays for a
+   * grace period, in which a rollback restores it. Without `options`, as for the removal of a tenant, there is no such
+   * period.
    */
   async #commit(edit: Edit, options?: EditOptions): Promise<ResourceCommit> {
     const { revision, changes, next, given } = await this.#serialize(() => this.#commitWithRetries(edit, options));
@@ -462,8 +467,8 @@ export class ResourceEditor {
 
   /**
    * Writes a commit, and resolves with false if another writer was faster. A small commit takes one registry call, and
-   * each call also deletes unused keys. The `markers` that do not fit in the head's call are written before it, so no
-   * tenant is deleted without its marker.
+   * each call also deletes unused keys. `markers` set or clear the keys that record deleted tenants. Those that do not
+   * fit in the head's call are written before it, so no tenant is deleted without its marker.
    */
   async #write({ parts, head }: LogWrites, revision: number, markers: readonly RegistryWrite[] = []): Promise<boolean> {
     const { registry, mirror } = this.#deps;

@@ -1,3 +1,11 @@
+/**
+ * The format in which resources, the YAML documents that nodes run, are stored in the registry. They are a log of
+ * commits, from which the current resources, the history and rollbacks are derived. The JSON of each commit is split
+ * into *parts* of one registry key each, and the *head* key lists the commits.
+ *
+ * A revision here is the number of such a commit, and not a revision of the registry. A grace period is the time for
+ * which data that a commit has discarded stays on disk, so that a rollback can restore it.
+ */
 import { must } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
 import type { DataKeys } from '../../host/data-keys.js';
@@ -208,6 +216,7 @@ function partPath(id: string, index: number): string {
   return `${resourceRoot}/commits/${id}.${index}`;
 }
 
+/** Returns the label to which the encryption of a commit is bound. */
 function placeOf(id: string): string {
   return `commit ${id} of the resources`;
 }
