@@ -27,8 +27,11 @@ const watchAgainMs = 1000;
 const saveAgainMs = 2000;
 
 /**
- * A node's local replica of the resources. It watches their keys in the registry, parses them into a `ResourceLog`, and
- * saves them to disk. If the keys cannot be read, it keeps the last good log and sets `fault`.
+ * A node's local replica of the resources, the YAML documents that the cluster runs. It watches their keys in the
+ * registry, parses them into a `ResourceLog`, and saves them to disk, so that the node can start while the registry is
+ * down. If the keys cannot be read, it keeps the last good log and sets `fault`.
+ *
+ * Each commit of the log is stored in one or more keys, its *parts*. The *head* key lists the commits.
  */
 export class ResourceMirror {
   /** Notified when `log` or `fault` may have changed. */
@@ -205,7 +208,7 @@ function explainAbsence(error: unknown): ClusterError {
 
 /**
  * Writes the new parts, then the head, then the deletions, so that the stored log is complete after a crash at any
- * point. Parts are immutable.
+ * point. Parts are immutable, so one that is already stored is skipped.
  */
 async function save(store: StateStore, keys: ReadonlyMap<string, string>): Promise<void> {
   const table = createExemptTable(store, resourcesTable);

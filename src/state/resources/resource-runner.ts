@@ -29,7 +29,12 @@ export interface RunnerDeps {
 const stages: readonly ResourceStage[] = ['settings', 'storage', 'work', 'listener'];
 
 /**
- * Brings this node to the newest revision of the resources. It never waits for another node.
+ * Starts, updates and stops the resources on this node, such as rules and brokers, until they match the newest commit
+ * (`target`). It never waits for another node.
+ *
+ * The kind of a resource is the code that runs it, and has one of the `stages`. A *listener* is a resource of the last
+ * stage, which lets clients or devices in. The *parts* of the node are the other things that must be ready before it
+ * accepts devices.
  *
  * Each `refresh` causes a pass, and passes never overlap. A pass first stops removed resources in reverse order, and
  * then starts or updates the others one at a time, by stage and dependencies. A resource waits until those that it
@@ -137,7 +142,7 @@ export class ResourceRunner {
 
   /**
    * Applies one resource if it is due, and returns the time of its next attempt. A resource that waits for another one
-   * has none.
+   * has none. `starting` is the first earlier resource of this pass that is still starting and will be retried.
    */
   async #step(local: LocalResource, starting: ResourceState | undefined): Promise<MonotonicMs | undefined> {
     const obstacle = this.#findObstacle(local, starting);

@@ -1,3 +1,7 @@
+/**
+ * Lets a user edit a resource without seeing its secrets. `scalebus get` and the console show each secret as
+ * `!hidden secret`. When that YAML is applied again, `ResourceEditor` uses this file to put the stored values back.
+ */
 import { isAlias, isCollection, isPair, isScalar, isSeq, type Scalar } from 'yaml';
 import type { FieldPath } from '../../config/field.js';
 import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';

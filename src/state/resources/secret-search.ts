@@ -14,8 +14,9 @@ export interface SearchDeps {
 const maybeSecret = /key|passw|passphrase|pwd|secret|token|auth|cookie|credential|headers|:\/\//i;
 
 /**
- * Returns a function that makes a node without a data key warn once a resource contains a secret. It checks each
- * resource only once.
+ * Without a data key, which encrypts stored secrets, the passwords in resources are stored as plain text. Returns a
+ * function that searches the resources on such a node, and triggers the warning about that when it finds a secret. It
+ * checks each resource only once.
  */
 export function createSecretSearch({ keys, clock, show }: SearchDeps): (resources: ResourceSet) => Promise<void> {
   const seen = new WeakSet<StoredResource>();

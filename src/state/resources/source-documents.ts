@@ -1,3 +1,7 @@
+/**
+ * Parses the YAML files that are sent to `apply`, one document at a time. The files can be large or come from a tenant,
+ * so their size is limited, and the parser pauses to let the node serve others.
+ */
 import type { YamlLimits } from '../../config/yaml-limits.js';
 import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
 import { ClusterError } from '../../base/errors.js';
@@ -13,7 +17,10 @@ export interface ReadContext {
   readonly limits?: YamlLimits;
   /** Yields to the event loop. */
   readonly pause?: () => Promise<void>;
-  /** Parses the YAML in time slices and then calls `use`, which can parse it again at no cost. See `withYaml`. */
+  /**
+   * Parses the YAML in time slices, and caches the result while it calls `use`, which can therefore parse it again at
+   * no cost.
+   */
   readonly withYaml?: <Result>(text: string, use: () => Result) => Promise<Result>;
 }
 

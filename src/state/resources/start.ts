@@ -53,7 +53,15 @@ export interface ResourcesHostOptions {
 
 const commitFields = fields({ dryRun: boolean(), purge: boolean() });
 
-/** Wires up the mirror, the runner, the editor, the kinds and the service on a running node. */
+/**
+ * Starts the feature `resources`, which runs the YAML documents that are stored in the registry. It wires up:
+ *
+ * - the *kinds*: the code that checks and runs each type of document, such as `rule`;
+ * - the *mirror*: this node's replica of the stored documents;
+ * - the *runner*, which starts and stops them on this node;
+ * - the *editor*, which validates and commits changes;
+ * - the RPC service for commands and other nodes.
+ */
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
   const findCommitMs = (): number | undefined => mirror.log.commits.at(-1)?.atMs;
@@ -66,6 +74,10 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const checker = createChecker(node, kinds);
   const dataKeys = dataKeysOf(node);
   const mirror = new ResourceMirror({ registry, clock, logger, dataKeys, store: storage?.state });
+  /**
+   * Ids of the rules and bridges that nobody deleted, but that are missing from a recreated registry. They stop without
+   * losing their data.
+   */
   const forgotten = new Set<string>();
   const runner = new ResourceRunner({ ...checker, startup, forgotten, target: () => mirror.log });
   const random = parts.random.fork('resources');

@@ -3,7 +3,11 @@ import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection } from './api.js';
 import { findTenant } from '../../base/tenant-names.js';
 
-/** A document as it is stored in the registry. See docs/reference/formats.md. */
+/**
+ * A resource as it is stored in the registry: a YAML document, such as a rule, that runs on the nodes that `nodes`
+ * selects. `needs` has the ids of the resources that must exist and start first. docs/reference/formats.md describes
+ * the format.
+ */
 export interface StoredResource {
   /** `kind/name`. */
   readonly id: string;
@@ -59,7 +63,7 @@ export function kindOf(id: string): string {
   return id.slice(0, id.indexOf('/'));
 }
 
-/** The tenant that a resource belongs to. */
+/** Returns the tenant that a resource belongs to, or `undefined` if it is the operator's. */
 export function tenantOf(id: string): string | undefined {
   return findTenant(id.slice(id.indexOf('/') + 1));
 }

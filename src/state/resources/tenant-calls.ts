@@ -1,3 +1,9 @@
+/**
+ * Confines the resource commands of a tenant's login to that tenant. A tenant uses its *own* names, such as `rule/hot`,
+ * which the cluster stores as `rule/tenant--acme.hot`. Each `input` translates a request to cluster names. Each
+ * `output` translates the result back, and drops what belongs to others. With `isLocal`, the console calls only its own
+ * node, because an older node would ignore part of the input.
+ */
 import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { withRealCommit } from '../../host/operations/audit-rule.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';

@@ -1,3 +1,8 @@
+/**
+ * The names, kinds and quotas of the resources of tenants. A tenant is a customer who shares the cluster and sees
+ * nothing of others. A document belongs to a tenant if that tenant sent it, or if the operator wrote it with the field
+ * `tenant`. Its id then has a prefix, as in `rule/tenant--acme.hot`.
+ */
 import { tenantHistoriesMax } from '../../cluster/access/tenant.js';
 import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
@@ -68,8 +73,8 @@ export const tenantLimits = {
 const { resourcesMax, lengthMax } = tenantLimits;
 
 /**
- * Limit on a tenant's receivers. Each alarm change calls every receiver, and an alarm storm must not delay other
- * tenants.
+ * Limit on a tenant's receivers, the resources that send alarms to a mailbox, a webhook or a chat. Each alarm change
+ * calls every receiver, and an alarm storm must not delay other tenants.
  */
 const tenantReceiversMax = 16;
 

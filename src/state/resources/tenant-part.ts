@@ -9,8 +9,9 @@ import { tokensPath } from './api/tokens-path.js';
 import { ledgerOf } from './tenants/usage-ledger.js';
 
 /**
- * Finds the tenant data that this feature owns, for counting and removal: usage records, views of the audit log, and
- * API tokens. Leftover tokens would become valid again for a later account with the same name and key.
+ * Finds the tenant data that the feature `resources` owns, for `scalebus tenant info` and `tenant remove`: usage
+ * records, views of the audit log, and API tokens. Each call of `search.shared` reports one item, with the function
+ * that removes it. Leftover tokens would become valid again for a later account with the same name and key.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {

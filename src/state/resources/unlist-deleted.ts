@@ -3,11 +3,12 @@ import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf } from './stored-resource.js';
 
 /**
- * Removes deleted bridges and rules from the sinks, so that reports do not wait for them. Their own nodes do this too,
- * but may all be down, so every node does it.
+ * Removes deleted bridges and rules from the list of *sinks*: the streams, rules and bridges that must have a device
+ * report before it is acknowledged. Otherwise reports would wait for them forever. Their own nodes do this too, but may
+ * all be down, so every node does it.
  *
- * A resource that is merely missing from a new registry was not deleted, so it remains a sink and keeps its state. Its
- * id is added to `forgotten`.
+ * A resource that vanishes without a higher revision was not deleted, but is missing from a recreated registry. It
+ * remains a sink and keeps its state, and its id is in `forgotten` until it is applied again.
  */
 export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: Set<string>): void {
   let known = mirror.log;

@@ -15,8 +15,9 @@ export function setAccountPassword(node: Pick<HostNode, 'parts'>, change: Passwo
 }
 
 /**
- * Resolves with a lookup of password fingerprints as of the newest commit, including accounts that this node does not
- * run. Rejects if the resources cannot be read.
+ * Resolves with a lookup of password fingerprints, by which API tokens detect that their creator's password has
+ * changed. It reflects the newest commit, including accounts that this node does not run. Rejects if the resources
+ * cannot be read.
  */
 export function readPasswordMarks(node: Pick<HostNode, 'parts'>): Promise<FindPasswordMark> {
   return hostOf(node).api(resources).readPasswordMarks();

@@ -1,3 +1,8 @@
+/**
+ * Hides the secrets in the YAML of a resource before `get`, `diff` or the console shows it. It edits the source by
+ * ranges, so the layout stays as its author wrote it. The functions are generators that yield every few milliseconds
+ * (`Sliced`), so that a large document does not block the node.
+ */
 import { isAlias, isMap, isScalar, isSeq, Lexer, type Scalar } from 'yaml';
 import type { Field, FieldPath } from '../../../config/field.js';
 import { secrecyAt } from '../../../config/secret-paths.js';
@@ -25,7 +30,8 @@ export function showResource(resource: StoredResource, fields?: Field): Sliced<s
 
 /**
  * Hides each value that `fields` declares as a secret. Undeclared values, as in a config, are judged by their field
- * names and by credentials in URLs. Comments that assign a secret are hidden too.
+ * names and by credentials in URLs. Comments that assign a secret are hidden too. With `namesVariables`, a value such
+ * as `${NAME}` only refers to a variable, and stays visible.
  */
 export function* hideSecrets(source: string, fields: Field | undefined, namesVariables = true): Sliced<string> {
   const [document] = parseYaml(source);
@@ -64,6 +70,7 @@ function isOpenAddress(name: string, text: string): boolean {
 /** Matches a value that only refers to a variable, whose name is not a secret. */
 const onlyVariable = /^(?:Bearer |Basic )?\$\{\w+\}$/;
 const secretName = /(?:key|password|passwordhash|passphrase|pwd|secret|token|auth|authorization|cookie|credential)s?$/;
+/** Matches the fields that only say where a secret is, and so need not be hidden. */
 const placeName = /^(?:env|file)$/;
 const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
 const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

@@ -10,7 +10,10 @@ import type { ResourceSource } from '../api.js';
 /** Tag of a service instance that resolves variables in secrets. */
 export const variablesTag = 'reads-variables';
 
-/** Tag of a service instance that checks the `before` of a source. */
+/**
+ * Tag of a service instance that checks the `before` of a source, which says what its author last saw, and so prevents
+ * lost updates.
+ */
 export const beforeTag = 'compares-before';
 
 /** Tag of a service instance that supports grace periods and `CommitOptions`. */
@@ -19,7 +22,10 @@ export const gracesTag = 'keeps-graces';
 /** Lists the instances of the resource service. */
 export type Instances = () => Promise<readonly ServiceInstance[]>;
 
-/** Returns the nodes of these instances. Throws `incompatible` unless all support grace periods. */
+/**
+ * Returns the nodes of these instances. Throws `incompatible` unless all support grace periods, in which data that a
+ * commit discards stays on disk for a rollback.
+ */
 export function requireGraces(all: readonly ServiceInstance[]): readonly string[] {
   if (all.length > 0 && findMissingCapability(all, byTag(gracesTag)).length === 0) return all.map(({ node }) => node);
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {

@@ -1,3 +1,7 @@
+/**
+ * Turns the stored YAML of a resource into the `ResourceDocument` that its kind, the code that checks and runs it,
+ * receives. Also maps the errors of a kind back to a line and column of that YAML, for the user who applied it.
+ */
 import { isCollection, isPair, isScalar } from 'yaml';
 import { must } from '../../../base/assert.js';
 import { base64ToBytes } from '../../../base/base64.js';
@@ -22,7 +26,10 @@ export function openDocument(resource: StoredResource, warn?: (message: string) 
   return finishNow(openInSlices(resource, warn));
 }
 
-/** Like `openDocument`, but in time slices. Call it within `withYaml`. */
+/**
+ * Like `openDocument`, but as a generator that yields every few milliseconds. Call it within `withYaml`, which has
+ * parsed and cached the source.
+ */
 export function* openInSlices(resource: StoredResource, warn?: (message: string) => void): Sliced<ResourceDocument> {
   const { id, revision, sourceWithVariables, phase } = resource;
   const source = sourceOf(resource);

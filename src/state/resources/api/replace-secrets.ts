@@ -1,8 +1,12 @@
 import { isScalar, parseDocument } from 'yaml';
 
 /**
- * Sets or removes fields of one map in the YAML that `get` shows, for the next `apply`. Returns `undefined` if that
- * would lose something: if the first of the fields refers to a variable, or the document refers to a file.
+ * Replaces secrets in a resource on behalf of a command, such as the rotation of a product's provisioning secret.
+ * `shown` is the YAML as `get` shows it, with its secrets hidden. Sets the `fields` below the top-level field `map`, or
+ * removes those that are `undefined`, and returns the YAML for the next `apply`.
+ *
+ * Returns `undefined` if that would lose something: if the first of the fields is not a hidden value, for example
+ * because it refers to a variable, or if the document refers to a file.
  */
 export function replaceSecrets(
   shown: string,

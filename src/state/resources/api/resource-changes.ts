@@ -1,3 +1,8 @@
+/**
+ * The client side of the RPC service that reads and changes resources, the YAML documents that the cluster runs.
+ * Commands and other features use it. A *wire* is the typed descriptor of one method. Its `findAble` returns the nodes
+ * whose release supports an input, or `undefined` if any node will do.
+ */
 import { call } from '../../../cluster/rpc/contract.js';
 import { isRecord } from '../../../config/field-errors.js';
 import { map, text } from '../../../config/kinds.js';

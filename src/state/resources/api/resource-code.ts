@@ -1,3 +1,8 @@
+/**
+ * Lets a resource document carry JavaScript, such as a device protocol, as an attached file. `apply` signs the file
+ * with the *code key* (`SCALEBUS_CODE_KEY`), a secret that is separate from the cluster key. A node runs the file only
+ * if it has the same code key.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { readAnySpelling } from '../../../config/similar-names.js';
 import { ClusterError, errorText } from '../../../base/errors.js';

@@ -12,8 +12,9 @@ import { signCode } from './resource-code.js';
 const fileBytesMax = 16_777_216;
 
 /**
- * Reads YAML files, or all those in a directory, with the files that they refer to. With a code key, it signs
- * JavaScript files.
+ * Loads the input of `apply` and `diff` from the local disk: YAML files, or all those in a directory, with the files
+ * that they refer to by `!file`. JavaScript files are signed with `codeKey`, the secret without which no node runs
+ * them.
  */
 export async function readResourceFiles(
   given: readonly (string | ResourceSource)[],

@@ -8,8 +8,12 @@ import { changeToLines } from './resource-lines.js';
 const promptTimeoutMs = 30_000;
 
 /**
- * Returns the input of a commit, after prompting a user at a terminal if it deletes stored data. Declining rejects with
- * `cancelled`. Without a reply the command continues, unless it is a purge.
+ * Protects the user of `apply`, `rollback` or `delete` from deleting stored data by accident. At a terminal it first
+ * sends the change as a dry run, and prompts if that would delete data. Resolves with the input for the real commit,
+ * which `toInput` builds.
+ *
+ * Declining rejects with `cancelled`. Without a reply the command continues, unless it is a purge, which cannot be
+ * undone.
  */
 export async function confirmLosses<Input>(
   { terminal, json }: GuestCommandRuntime,

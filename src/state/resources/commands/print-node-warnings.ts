@@ -4,8 +4,9 @@ import { resourceService } from '../api/resource-changes.js';
 import { warningsToLines } from './resource-lines.js';
 
 /**
- * Prints the warnings of the connected node if the cluster has no registry, because then no node sends a report. This
- * is not possible through a console.
+ * For `scalebus status`: prints the warnings of the connected node if the cluster has no registry, because then no node
+ * sends a status report. This needs a direct link to the node (`work.guest`), so a command that logs in at a console
+ * skips it.
  */
 export async function printNodeWarnings(work: GuestCommandRuntime): Promise<void> {
   if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;

@@ -1,3 +1,4 @@
+/** The terminal output of the resource commands: `apply`, `diff`, `get`, `history` and `status`. */
 import pc from 'picocolors';
 import { timeToText } from '../../../base/date-text.js';
 import { escapeControls } from '../../../base/log-text.js';
@@ -123,7 +124,10 @@ export function noticesToLines(reports: readonly NodeReport[]): readonly string[
   return lines.length === 0 ? [] : [pc.yellow('What needs attention soon:'), ...lines];
 }
 
-/** Formats the lags of a second or more, merged over all nodes. */
+/**
+ * Formats the lags of a second or more, merged over all nodes. A lag is the number of events that wait for a rule,
+ * bridge, history or consumer, with the age of the oldest.
+ */
 export function lagsToLines(reports: readonly NodeReport[]): readonly string[] {
   const lags = mergeLags(reports.flatMap((report) => report.lags ?? [])).filter(({ oldestMs }) => oldestMs >= 1000);
   const lines = findingsToLines(

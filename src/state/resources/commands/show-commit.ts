@@ -1,3 +1,7 @@
+/**
+ * Prints the result of a command that changes resources, and the status report of each node. A report says which
+ * revision (commit number) the node has applied, and whether its resources are ready.
+ */
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { GuestCommandRuntime, CommandRuntime } from '../../../host/commands/command.js';

@@ -1,3 +1,8 @@
+/**
+ * Keeps a new customer from inheriting the data of a deleted tenant with the same name. *Deleting* a tenant's document
+ * leaves its data in place, whereas `scalebus tenant remove` erases it. So a deletion writes a *marker* key to the
+ * registry. While the marker exists, `apply` refuses that name unless no data is left.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { listNames } from '../../../host/node-health.js';
 import type { FeatureHost } from '../../../host/feature.js';
