@@ -52,11 +52,13 @@ export interface OtherMembers {
 }
 
 /**
- * Tracks the data keys of all members, and chooses the key for new secrets so that every member can decrypt them.
+ * Chooses the key with which this node encrypts new secrets, so that every member can decrypt them. A *data key*
+ * encrypts the secrets in resources and devices at rest. Each node gets its keys from its own options, so members can
+ * differ while a key is introduced or rotated. Only the ids of keys are exchanged.
  *
  * A node announces three values as service tags: the ids of its keys (`keys`), the key that it has last used (`used`),
- * and a marker once it has re-encrypted its share of the secrets (`converted`). `SecretConverter` uses these to decide
- * when to convert and erase old values.
+ * and a marker once it has *converted* (re-encrypted) the secrets for which it is responsible, its *share*
+ * (`converted`). `SecretConverter` uses these to decide when to convert and erase old values.
  */
 export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
@@ -142,7 +144,7 @@ export class KeyAgreement implements KeyChoice {
 
   /**
    * Announces that this node has converted its share of the secrets, or withdraws that if `mark` is `undefined`. `mark`
-   * changes with each conversion.
+   * changes with each conversion, and is empty if nothing had to be rewritten.
    */
   setConverted(mark: string | undefined): void {
     if (mark === this.#converted?.mark) return;

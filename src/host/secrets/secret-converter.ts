@@ -32,15 +32,16 @@ const notErased: Obstacle = ['their old values have not been erased from the dis
 const repairLinksRemedy = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /**
- * Re-encrypts the secrets that are plain text or use an older key, and then erases their old values from this node's
- * logs.
+ * Completes the introduction or rotation of the *data key*, which encrypts stored secrets. It *converts* (re-encrypts)
+ * the secrets that are plain text or use an older key, and then erases their old values from this node's logs. A
+ * `SecretHolder` is a feature that stores secrets, such as the resources.
  *
  * Every node with a data key runs a round every `roundMs`. A round stops at the first incomplete step, and reports that
  * as an `Obstacle`:
  *
  * 1. All members have had the same current key for `settleMs`.
  * 2. Each `SecretHolder` of this node has converted its secrets. The node then announces a marker through
- *    `KeyAgreement`.
+ *    `KeyAgreement`. The marker changes with each conversion, and is empty if nothing had to be rewritten.
  * 3. All members have announced their markers, in two consecutive rounds.
  * 4. This node has erased the old values. It erases again whenever a member announces a new conversion.
  *

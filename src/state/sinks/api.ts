@@ -1,3 +1,12 @@
+/**
+ * The interfaces through which other features use durable delivery. A device forgets a report once it is acknowledged,
+ * so by then each *sink* must have it: each stream, rule and bridge whose patterns select its topic. The registry lists
+ * the sinks, including those whose nodes are down.
+ *
+ * Code that receives reports calls `keep`, and acknowledges by its outcome. A stream, rule or bridge *claims* its entry
+ * in the list while it runs on a node. A *backlog* is a stream that stores the events of a stuck rule or bridge, so
+ * that they can still be acknowledged. A node has *replication* if it has the option `copies`.
+ */
 import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
@@ -213,7 +222,8 @@ export interface DurableOutput {
 }
 
 /**
- * The kind of a sink. A sink's subscription id is its kind, a space and its name; see `subscriptionId` for partitions.
+ * The kind of a sink. A sink's id is its kind, a space and its name, as in `rule hot`. That is also the id of its bus
+ * subscription, except that the partitions of a stream share the id of the whole stream.
  */
 export type SinkKind = 'stream' | 'bridge' | 'rule';
 
@@ -237,7 +247,10 @@ export interface Sink {
   readonly takesBacklog?: true | undefined;
 }
 
-/** A placement role: one kind of keys, divided into slots. */
+/**
+ * One kind of replicated state, such as that of one rule. Its keys are divided into `slots`, each of which moves
+ * between nodes as a whole. A `strict` one prefers consistency to availability.
+ */
 export interface SinkRole {
   readonly name: string;
   readonly slots: number;

@@ -31,7 +31,14 @@ const waitCauses: Readonly<Record<WaitCause, { readonly reason: string; readonly
   },
 };
 
-/** Shows, suspends, resumes, restores and removes tenants. See docs/decisions/0111-the-end-of-a-tenant.md. */
+/**
+ * Serves `scalebus tenant ls`, `info`, `suspend`, `resume`, `restore` and `remove` on a node. A tenant is a customer
+ * who shares the cluster, and is defined by a resource of the kind `tenant`.
+ *
+ * Suspending or removing a tenant commits a `phase` on that resource, to which every node reacts. A *deleted* tenant
+ * has lost only its document: its data remains, and a marker in the registry protects its name until it is restored or
+ * removed. See docs/decisions/0111-the-end-of-a-tenant.md.
+ */
 export class NodeTenants {
   readonly remover: TenantRemover;
   readonly #deps: TenantDeps;

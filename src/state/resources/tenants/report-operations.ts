@@ -1,3 +1,8 @@
+/**
+ * Declares `scalebus tenant usage`, `quotas` and `audit`, and their HTTP routes. Each `wire` describes the RPC method
+ * that does the work on a node. The operations for `members` are the calls with which that node collects the figures of
+ * the others.
+ */
 import { fields } from '../../../config/kinds.js';
 import { sizeToText } from '../../../config/units.js';
 import { timeToText } from '../../../base/date-text.js';

@@ -1,3 +1,8 @@
+/**
+ * Queries all nodes about tenants, for example to count their data or to confirm that a removal is complete. An offline
+ * node may still have such data on its disk, so each result also says why it may be incomplete. A node is *lost* once
+ * an operator has given it up with `scalebus lose`.
+ */
 import type { FeatureHost } from '../../../host/feature.js';
 import { callEachNode, type NodeResponses } from '../../../host/operations/call-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../../host/operations/wire.js';

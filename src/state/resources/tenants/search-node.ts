@@ -30,7 +30,10 @@ export interface FoundItem {
 /** Maximum number of removable items that one search returns. The next search finds the rest. */
 const itemsMax = 50_000;
 
-/** Searches every feature of this node for the data of the given tenants, without changing anything. */
+/**
+ * Searches every feature of this node for the data of the given tenants, such as their devices and streams, without
+ * changing anything. `scalebus tenant info` shows the `counts`, and the removal of a tenant deletes the `things`.
+ */
 export async function searchNode(
   host: FeatureHost,
   names: readonly string[],

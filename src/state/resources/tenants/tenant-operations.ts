@@ -1,3 +1,7 @@
+/**
+ * Declares the `scalebus tenant` commands for the lifecycle of a tenant, and their HTTP routes. Each `wire` describes
+ * the RPC method that does the work on a node.
+ */
 import { fields } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
 import { defineGroup, type GuestCommandRuntime } from '../../../host/commands/command.js';

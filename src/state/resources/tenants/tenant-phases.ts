@@ -1,3 +1,8 @@
+/**
+ * Helpers for the lifecycle of tenants. The stored `tenant` resource has a `phase`, which is `suspended`, `removing`,
+ * or undefined for an active tenant. Commands set the phase, and it is not part of the YAML. `known` is always the set
+ * of stored resources.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';
 import { tenantName } from '../../../base/tenant-names.js';
@@ -16,7 +21,7 @@ export function withoutTenant(resources: ResourceSet, tenant: string): Map<strin
 
 /**
  * Returns those of the `given` resources that are suspended tenants, with their stored phase, so that an `apply` does
- * not resume them. Throws like `refuseRemoving`.
+ * not resume them. Throws `conflict` if one of the `given` is, or belongs to, a tenant that is being removed.
  */
 export function preservePhases(given: readonly StoredResource[], known: ResourceSet): readonly StoredResource[] {
   refuseRemoving(given, known);

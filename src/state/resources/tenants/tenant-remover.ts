@@ -17,7 +17,10 @@ import { type FoundItem, type NodeSearchResult, searchNode } from './search-node
 import { ownerOf } from './tenant-phases.js';
 import { type TenantQuery, tenantWires } from './tenant-wires.js';
 
-/** Dependencies shared by the classes that manage the lifecycle of tenants. */
+/**
+ * Dependencies shared by the classes that manage the lifecycle of tenants. `mirror` is this node's replica of the
+ * resources, `runner` runs them here, and `editor` commits changes to them.
+ */
 export interface TenantDeps {
   readonly host: FeatureHost;
   readonly mirror: ResourceMirror;
@@ -52,11 +55,13 @@ const removalConcurrency = 32;
 const searchTimeoutMs = 60_000;
 
 /**
- * Deletes this node's data of every tenant whose resource is in the phase `removing`.
+ * Carries out `scalebus tenant remove`, which only sets the phase of the tenant's resource to `removing`. Every node
+ * has a remover, which sees that phase and deletes the tenant's data on its own node.
  *
  * Each node repeats rounds of searching and deleting until the tenant's resource is gone or has another revision. A
  * node deletes nothing until it has stopped the tenant's resources. The first node that offers the search method also
- * completes the removal: it erases the tenant's resource once no node reports any data or obstacle.
+ * completes the removal: it erases the tenant's resource once no node reports any data or obstacle. An obstacle is a
+ * reason why a search may be incomplete, such as an offline node.
  */
 export class TenantRemover {
   readonly #deps: TenantDeps;
@@ -178,8 +183,8 @@ export class TenantRemover {
   }
 
   /**
-   * Erases the tenant's resource if no node has data left. Searches twice, because during a search a slot can move from
-   * a node that has not responded yet to one that has.
+   * Erases the tenant's resource if no node has data left. Searches twice, because during a search a slot (a subset of
+   * the stored keys) can move from a node that has not responded yet to one that has.
    */
   async #completeIfDone(removal: Removal): Promise<void> {
     const { host, editor } = this.#deps;

@@ -1,3 +1,7 @@
+/**
+ * Builds the results of `scalebus tenant usage`, `quotas` and `audit`. Each node knows only its own figures. So a
+ * `report…` function calls all nodes and merges their responses, and a `read…Here` function serves such a call.
+ */
 import { quotaNames } from '../../../cluster/access/machine/quotas.js';
 import { toTenantPayer } from '../../../cluster/access/tenant.js';
 import { heldKinds, toQuotaName } from '../../../cluster/access/usage.js';

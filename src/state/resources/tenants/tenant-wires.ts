@@ -75,7 +75,10 @@ export interface AuditReport extends Rows<AuditEntry> {
   readonly missing: readonly MissingNode[];
 }
 
-/** The RPC methods that manage tenants and report on them. */
+/**
+ * The RPC methods behind the `scalebus tenant` commands. A *wire* is the typed descriptor of one method. `search` and
+ * the methods that end in `Here` cover only the node that is called, and the others the whole cluster.
+ */
 export const tenantWires = {
   list: { ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)), findAble },
   info: { ...defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)), findAble },

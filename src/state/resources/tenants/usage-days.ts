@@ -1,3 +1,7 @@
+/**
+ * The daily usage of tenants, which `scalebus tenant usage` shows, for example for billing. Each node counts its own
+ * rows, and a report merges those of all nodes.
+ */
 import { createTraffic, type Traffic } from '../../../cluster/access/usage-meter.js';
 import { timeToText } from '../../../base/date-text.js';
 

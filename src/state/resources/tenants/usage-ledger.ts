@@ -10,8 +10,9 @@ import { addFigures, createRow, figureNames, type Figures, toDay, usageDaysMax, 
 const table = 'tenant-usage-1';
 
 /**
- * The usage that this node has counted for each tenant and day, held in memory and in the state store. It is not
- * replicated.
+ * The usage that this node has counted for each tenant and day, for `scalebus tenant usage`. It is held in memory and
+ * in the state store on disk, and is not replicated. A *meter* counts the live traffic of one tenant, and reading it
+ * moves those counts into the row of the current day. `UsageRecorder` calls `save` every minute.
  */
 export class UsageLedger {
   readonly #host: FeatureHost;

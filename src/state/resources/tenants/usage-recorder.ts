@@ -20,8 +20,9 @@ const measureIntervalMs = 3_600_000;
 const searchTimeoutMs = 60_000;
 
 /**
- * Saves the usage of tenants every minute, and measures their devices and storage every hour. The timer starts only
- * once a tenant exists.
+ * Records what `scalebus tenant usage` reports. Every minute it saves the traffic that this node has counted to the
+ * node's ledger, which has one row for each tenant and day. Every hour it measures the devices and the storage of all
+ * tenants. The timer starts only once a tenant exists.
  */
 export class UsageRecorder {
   readonly #deps: TenantDeps;
