@@ -18,7 +18,10 @@ export interface BacklogsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: NodeHealth;
-  /** Resolves when every other node has the latest changes of the list of sinks, or has lost its lease. */
+  /**
+   * Resolves when no other node can still acknowledge reports by an older list of sinks, which includes the backlog
+   * states.
+   */
   readonly announce: () => Promise<void>;
   /**
    * Returns false while a member runs an older release without backlogs, whose reports would overtake those in a
@@ -63,8 +66,8 @@ const openMinMs = 2000;
 /** Delay between two attempts to open a backlog. A stuck queue requests one on every tick. */
 const openRetryMs = 1000;
 /**
- * The initial batch size, also used while the sink is stuck. A rule forwards this many events to a slot of its state in
- * one call, so they stay in order even if it rejects some.
+ * The initial batch size, also used while the sink is stuck. A rule forwards this many events in one call to a slot (a
+ * subset of the keys of its state), so they stay in order even if it rejects some.
  */
 const batchEventsMin = 250;
 /**
@@ -74,8 +77,10 @@ const batchEventsMin = 250;
 const batchEventsMax = 2000;
 
 /**
- * Stores the events of a stuck rule or bridge in a stream (its _backlog_), so that they can still be acknowledged. The
- * leader of that stream delivers them to the sink.
+ * Keeps devices working while a rule or bridge is stuck. A report is acknowledged only when each *sink* (a stream, rule
+ * or bridge that selects its topic) has it, so one stuck sink would block all those devices. Its events are therefore
+ * stored in a stream, its _backlog_, and acknowledged from there. The leader of that stream delivers them to the sink.
+ * A sink's id is a string such as `rule hot`.
  *
  * Invariant: no event goes directly to a sink while an earlier one is in its backlog. The state of each backlog is
  * therefore a registry key, and all nodes hold their events back while it switches between the two paths.
@@ -120,13 +125,13 @@ export class Backlogs {
 
   /**
    * Appends an event to the backlog of a sink. Returns `undefined` if the backlog is not open, in which case the event
-   * must wait.
+   * must wait. `isOnBeat` means that the event has already waited to be batched with others.
    */
   send(id: string, { event, key, untilMs }: Delivery, isOnBeat: boolean): Promise<unknown> | undefined {
     const { list, streams } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (!this.#isOpen(id)) return undefined;
-    // The outputs of rules, which have no deadline, may exceed the limit. Otherwise a rule that consumes its own
+    // The outputs of rules, whose deadline is `Infinity`, may exceed the limit. Otherwise a rule that consumes its own
     // outputs would deadlock.
     if (list.backlogs.get(id) === 'full' && untilMs !== Infinity) {
       const details = { reason: 'backlog' };
@@ -282,7 +287,11 @@ export class Backlogs {
     });
   }
 
-  /** Writes the state of a backlog, or deletes its key. Does nothing unless the key is still at `revision`. */
+  /**
+   * Writes the state of a backlog, or deletes its key if `value` is `undefined`. Does nothing unless the key is still
+   * at `revision`, where 0 means absent. Like every change of the list of sinks, it also rewrites the root key, whose
+   * value (the *salt*) identifies the registry.
+   */
   async #write(id: string, value: BacklogState | undefined, revision: number): Promise<void> {
     const { registry, list } = this.#deps;
     const { salt } = list;

@@ -45,11 +45,13 @@ class OpenEvents {
 
 /**
  * Batches the reports of many devices under load, by holding them until the next tick of a short interval (the _beat_).
+ * `SinkPublisher` uses it before it sends reports to their sinks, the streams, rules and bridges that must store them.
  * A report itself is cheap. The writes, fsyncs and event loop turns around it are expensive, and a batch needs them
  * only once.
  *
- * The beat turns on when a report arrives while a recent one from an earlier turn has no outcome yet. A sender that
- * waits for its acknowledgements, even for those of a whole batch, is therefore delayed only while others send too.
+ * A report has its *outcome* when all its sinks have accepted it or failed. The beat turns on when a report arrives
+ * while a recent one from an earlier event loop turn has no outcome yet. A sender that waits for its acknowledgements,
+ * even for those of a whole batch, is therefore delayed only while others send too.
  *
  * The interval grows to the time for which this process is busy while a batch is stored. A node that is short of CPU
  * time then makes fewer batches, which saves CPU time. Idle time does not count, because a batch can wait for the

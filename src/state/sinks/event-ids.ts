@@ -2,7 +2,10 @@ import { textToBytes } from '../../base/text.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 
-/** Generates the ids by which sinks detect duplicate events. */
+/**
+ * Generates the ids of durably published events. A node retries a delivery with the same id, so the receiving stream,
+ * rule or bridge (the *sink*) can drop duplicates.
+ */
 export class EventIds {
   readonly #prefix: string;
   readonly #secrets: NodeEnvironment['secrets'];
@@ -15,8 +18,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the id of an event. Without a `given` id, it uses a counter. A given id is hashed with the cluster's salt,
-   * because bridges pass ids to external servers, where the ids of two clusters with equal device names would collide.
+   * Returns the id of an event. Without a `given` id, it uses a counter. A given id is hashed with `salt`, a random
+   * string of the cluster, because bridges pass ids to external servers, where the ids of two clusters with equal
+   * device names would collide.
    */
   create(topic: string, given: string | undefined, salt = ''): string {
     if (given === undefined) return this.#prefix + (this.#count += 1).toString(36);

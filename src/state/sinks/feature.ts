@@ -6,9 +6,9 @@ import { registry } from '../registry/feature.js';
 import { detectMissingReplication } from './api/missing-replication.js';
 
 /**
- * Delivers events that need an acknowledgement to the streams, bridges and rules that select them. It runs on a node
- * with replication (the option `copies`), and on a node with a data directory as soon as another member has
- * replication.
+ * Delivers events that need an acknowledgement, such as device reports, to their *sinks*: the streams, bridges and
+ * rules that select them. It runs on a node with replication (the option `copies`), and on a node with a data directory
+ * as soon as another member has replication.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   // Earlier releases call sinks takers. Names that are stored or sent keep that word.

@@ -38,13 +38,14 @@ const sparseGapLimits = 2;
 
 /**
  * Delays the reports of senders that are not latency-sensitive, to build larger batches, like `linger.ms` of Kafka. A
- * batch costs the same calls and fsyncs whether it has one report or a hundred, so a large fleet of slow devices is
- * cheap only if batches are rare.
+ * sender is a client connection, and the batches go to the *sinks*: the streams, rules and bridges that must store a
+ * report before it is acknowledged. A batch costs the same calls and fsyncs whether it has one report or a hundred, so
+ * a large fleet of slow devices is cheap only if batches are rare.
  *
  * A node cannot know whether a sender is waiting for its acknowledgement, so it guesses from recent activity. A sender
- * that has just connected, sent a message or received a command may be waiting, and its reports go through `Beat`
- * instead. Such a report also flushes the lingering reports for the same sinks, which preserves the order for each
- * sink. It does not shorten the interval, on this node or on others. See
+ * that has just connected, sent a message or received a command may be waiting. Its reports go through `Beat` instead,
+ * which batches over a much shorter interval (one *beat*). Such a report also flushes the lingering reports for the
+ * same sinks, which preserves the order for each sink. It does not shorten the interval, on this node or on others. See
  * docs/decisions/0147-reports-linger-when-nobody-waits.md.
  */
 export class Linger implements SenderPace {
@@ -98,8 +99,8 @@ export class Linger implements SenderPace {
   }
 
   /**
-   * The scheduler that the bus gets as `later` for a lingering event. Live subscribers wait for at most one beat, and
-   * only if that saves writes.
+   * The scheduler with which the bus defers a lingering event for its live subscribers, which are those that are not
+   * sinks. They wait for at most one beat. It is `undefined` if events are too sparse for that to save writes.
    */
   get live(): Linger['later'] | undefined {
     return this.#gapMs < beatMs ? this.#scheduleLive : undefined;

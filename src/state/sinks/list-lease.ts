@@ -51,9 +51,13 @@ const fullReadPeriodMs = 5000;
 const valid: LeaseState = { kind: 'valid' };
 
 /**
- * Renews the lease on the list of sinks, and decides the outcome of reports while it is expired. A node that is cut off
- * from the registry would not learn of a new sink, and would acknowledge reports that the sink never gets. So it trusts
- * its list only for `leaseMs` after it has queried the registry.
+ * Keeps a node from acknowledging device reports by an outdated list of *sinks*: the streams, rules and bridges that
+ * must have a report first. The list is in the registry. A node that is cut off from it would not learn of a new sink,
+ * and would acknowledge reports that the sink never gets. So it trusts its list only for `leaseMs` after it has queried
+ * the registry.
+ *
+ * This class renews that lease, and decides the outcome of reports while it is expired. The outcome `retry` withholds
+ * the acknowledgement, so that the device resends the report.
  *
  * - `valid`: a report is acknowledged as soon as its sinks have it.
  * - `expired`: a report still goes to the known sinks, so that a stall of some seconds disconnects no device. Its
@@ -142,7 +146,7 @@ export class ListLease {
 
   /**
    * Settles all waiting reports if the lease is valid again, and otherwise fails those whose deadline is at or before
-   * `nowMs`.
+   * `nowMs`. `Infinity` fails all of them.
    */
   #settle(nowMs: number): void {
     for (const report of this.#unchecked.splice(0)) {

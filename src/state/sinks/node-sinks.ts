@@ -20,10 +20,10 @@
  *                                                                         ├─► Backlogs, if the sink is stuck
  *                                                                         └─► SinkReceiver ─► a rule or bridge
  *
- * The `SinkReceiver` can be on this node or on another one. `Keeping` combines the results into `kept`, `retry` or
- * `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it. `SinkList`
- * is this node's cache of the list, and `ListLease` bounds how stale it can be. `OwnSinks` writes the entries of the
- * sinks that run here. `SinkListStore` saves the list on disk, in case the registry is lost.
+ * The `SinkReceiver` can be on this node or on another one. `OutcomeCollector` combines the results into `kept`,
+ * `retry` or `refused`. A refused report can never be stored, and is acknowledged so that the device stops sending it.
+ * `SinkList` is this node's cache of the list, and `ListLease` bounds how stale it can be. `OwnSinks` writes the
+ * entries of the sinks that run here. `SinkListStore` saves the list on disk, in case the registry is lost.
  *
  * ## The states
  *

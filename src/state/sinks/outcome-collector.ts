@@ -5,9 +5,12 @@ import { Pending } from '../../base/pending.js';
 import type { KeepOutcome } from './api.js';
 
 /**
- * Combines the results of the bus and of all sinks into the outcome of one event. If one sink rejects the event
- * permanently and another fails transiently, `retry` wins: a `refused` event is acknowledged, so the second sink would
- * never get it.
+ * Decides whether one event, such as a device report, is acknowledged. It combines the result of the bus with those of
+ * all *sinks*, the streams, rules and bridges that must store the event. The outcome is `kept` if all have it, `retry`
+ * after a transient failure, so that the sender resends it, or `refused` after a permanent one.
+ *
+ * If one sink rejects the event permanently and another fails transiently, `retry` wins: a `refused` event is
+ * acknowledged, so the second sink would never get it.
  */
 export class OutcomeCollector {
   /** Number of sinks and other receivers that the event was sent to. */
@@ -44,7 +47,10 @@ export class OutcomeCollector {
     this.#pending.resolve(this.#failure ?? { kind: 'kept', reached: this.reached, missing: this.#missing });
   };
 
-  /** Records the result of the bus. Either this or `thrown` MUST be called once, after the last `expect`. */
+  /**
+   * Records the result of the bus. Either this or `thrown` MUST be called once, after the last `expect`. `isHandled`
+   * means that the caller requires ordinary subscribers to handle the event, so that their failures count too.
+   */
   published(sent: Receipt | ConfirmReport, isHandled: boolean): void {
     const missing = 'missing' in sent ? sent.missing : [];
     this.reached += sent.local + sent.nodes + sent.groups;

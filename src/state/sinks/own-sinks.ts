@@ -28,7 +28,7 @@ export interface OwnSinksDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly newSalt: () => string;
-  /** Resolves when every other node has the latest changes of the list, or has lost its lease. */
+  /** Resolves when no other node can still acknowledge reports by an older list of sinks. */
   readonly announce: () => Promise<void>;
   /** Returns true if the stream with this id is known to be removed, and no other stream has its name. */
   readonly isRemoved: (stream: string, id: string) => boolean;
@@ -69,19 +69,23 @@ interface PendingRemoval {
   readonly isEverywhere: boolean;
   /** Set if the sink was removed deliberately, so that its awaited entry is deleted too. */
   readonly isWanted?: true;
-  /** The entries stay until this time, on the monotonic clock. */
+  /** The entries stay until this time, on the monotonic clock. 0 means that they are deleted in the next round. */
   readonly dueMs: number;
 }
 
 /**
- * Reconciles the registry with the sinks that run on this node. Claims and removals are recorded in memory, and written
- * in rounds, one round at a time. If a round fails, a later `sync` retries it. A node without replication writes
- * nothing until `wake` is called.
+ * Registers the *sinks* that run on this node in the registry: the streams, rules and bridges that must have a report
+ * before it is acknowledged. A sink *claims* its entry when it starts. The entry outlives a crash, so that reports keep
+ * waiting for the sink.
+ *
+ * Claims and removals are recorded in memory, and written in rounds, one round at a time. If a round fails, a later
+ * `sync` retries it. A node without replication writes nothing until `wake` is called.
  *
  * A registry that was lost and recreated lists no sinks, so reports would be acknowledged without them. A node
- * recognizes such a registry by its different salt, and carries over the sinks that it remembers as _awaited_ entries.
- * Reports wait for these until they run again, or an operator deletes them. A marker below `earlierRoot` records which
- * revision was carried over, so that a node that returns later does not bring them back.
+ * recognizes such a registry by its different *salt*, the random value of the list's root key. It then carries over the
+ * sinks that it remembers as _awaited_ entries. Reports wait for these until they run again, or an operator deletes
+ * them. A marker below `earlierRoot` records which revision was carried over, so that a node that returns later does
+ * not bring them back.
  */
 export class OwnSinks {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
@@ -96,7 +100,8 @@ export class OwnSinks {
   readonly #own = new Map<string, OwnSink>();
   /**
    * The claims that still have to be written. Other claims are rewritten only if their entry is missing, so that two
-   * versions do not overwrite each other forever. For two streams with one name, see `replacedMaxMs`.
+   * versions do not overwrite each other forever, or if another stream with the same name has had the entry for
+   * `replacedMaxMs`.
    */
   readonly #unwritten = new Set<OwnSink>();
   /** Pending deletions, by sink id. */

@@ -1,3 +1,8 @@
+/**
+ * The registry keys and values of the list of *sinks*: the streams, rules and bridges that must have a report before it
+ * is acknowledged. The list also has the state of each *backlog*, a stream that stores the events of a stuck rule or
+ * bridge. In stored names, a sink is a `taker`.
+ */
 import { readField } from '../../base/errors.js';
 import { measurePattern } from '../../base/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
@@ -5,7 +10,7 @@ import type { Sink, SinkRole } from './api.js';
 
 /**
  * Root key of the sinks in the registry. Every change below it also rewrites it, so one read shows whether anything has
- * changed. Its value is the salt for event ids.
+ * changed. Its value is the *salt*, a random string that identifies the registry and goes into event ids.
  */
 export const sinksRoot = '/takers';
 
@@ -24,7 +29,11 @@ export const earlierRoot = `${sinksRoot}/earlier`;
 /** Prefix of the keys that hold the state of each backlog. */
 const backlogsRoot = `${sinksRoot}/backlogs/`;
 
-/** The state of a backlog; see `Backlogs`. `full` is like `open`, but the stream has reached its size limit. */
+/**
+ * The state of a backlog. While it is `open`, nodes append the sink's events to it. While it is `opening` or `closing`,
+ * they hold the events back. `full` is like `open`, but the stream has reached its size limit, and accepts only the
+ * outputs of rules.
+ */
 export type BacklogState = 'opening' | 'open' | 'full' | 'closing';
 
 /** Returns the registry key of a sink's backlog. The name of such a sink has no character that a path must escape. */
@@ -72,7 +81,7 @@ export function isEntryPath(path: string): boolean {
   return path !== sinksRoot && path !== awaitedRoot && !path.startsWith(`${earlierRoot}/`);
 }
 
-/** Returns the id of a sink, as used in logs and maps. */
+/** Returns the id of a sink, such as `rule hot`, as used in logs and maps. */
 export function sinkId({ kind, name }: Pick<Sink, 'kind' | 'name'>): string {
   return `${kind} ${name}`;
 }

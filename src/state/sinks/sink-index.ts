@@ -4,7 +4,10 @@ import { findTopicPartition, type Partition } from '../../base/partition.js';
 import { parsePattern, type TopicPattern } from '../../base/topic.js';
 import { type SinkEntry, subscriptionId } from './sink-entry.js';
 
-/** The sinks of one topic. */
+/**
+ * The sinks of one topic. The inherited `groups` and `subscriptions` name their bus subscriptions, which the bus must
+ * skip, because sinks get the event directly.
+ */
 export interface TopicSinks extends Bypassed {
   readonly sinks: readonly SinkEntry[];
 }
@@ -15,7 +18,11 @@ interface PartitionSinks {
   readonly byIndex: Map<number, SinkEntry>;
 }
 
-/** Finds the sinks of a topic. */
+/**
+ * Finds the *sinks* of a topic: the streams, rules and bridges whose patterns match it, and which must have a report
+ * before it is acknowledged. Of a stream with partitions, only the partition to which the topic maps is a sink.
+ * `SinkList` keeps this index up to date.
+ */
 export class SinkIndex {
   readonly #trie = new TopicTrie(toTopicSinks);
   readonly #partitioned = new Map<string, PartitionSinks>();

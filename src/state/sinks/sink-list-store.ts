@@ -28,7 +28,11 @@ const registryKey = 'registry';
 const saveDelayMs = 250;
 const saveRetryMs = 2000;
 
-/** Persists the list of sinks in the data directory, so that the node can carry them over to a recreated registry. */
+/**
+ * Saves the list of *sinks* in the data directory: the streams, rules and bridges that must have a report before it is
+ * acknowledged. If the registry is lost and recreated, the node restores the list from here, so that reports still wait
+ * for them. The saved `salt` identifies the registry from which the list came.
+ */
 export class SinkListStore {
   readonly #deps: SinkListStoreDeps;
   #cancelTimer: CancelTimer | undefined;
