@@ -47,8 +47,10 @@ export interface SinkListDeps {
 }
 
 /**
- * This node's cache of the sinks in the registry. A watch applies changes incrementally, so the cost of a new sink does
- * not depend on the number of sinks.
+ * This node's cache of the list of *sinks* in the registry: the streams, rules and bridges that must have a report
+ * before it is acknowledged. A stream has one entry, and a rule or bridge has one for each node that runs it. The list
+ * also has the state of each *backlog*, a stream that stores the events of a stuck sink. A watch applies changes
+ * incrementally, so the cost of a new sink does not depend on the number of sinks.
  *
  * The cache is trusted (`isFresh`) for `leaseMs` from the start of the last successful `check` or `read`. `ListLease`
  * calls these periodically. Every change of the list also rewrites the root key, so `check` only has to compare that
@@ -56,7 +58,7 @@ export interface SinkListDeps {
  *
  * The value of the root key is a salt that identifies the registry. If it changes, the registry was lost and recreated.
  * The sinks of the old registry are then held as `earlier`, and still match topics until `OwnSinks` has carried them
- * over.
+ * over. They are marked as *awaited* until they run again.
  */
 export class SinkList {
   /** A random string that identifies the registry. `undefined` until the first sink is listed. */

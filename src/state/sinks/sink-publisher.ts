@@ -38,8 +38,9 @@ interface Publication {
   readonly options: ConfirmOptions;
   /** The event id given by the caller, if any. */
   readonly id: string | undefined;
-  /** The deadline for the sinks, on the monotonic clock. */
+  /** The deadline for the sinks, on the monotonic clock. `Infinity` for an output. */
   readonly untilMs: number;
+  /** Combines the results of the bus and the sinks into the outcome of the event. */
   readonly keeping: OutcomeCollector;
 }
 
@@ -57,8 +58,10 @@ const reportTimeoutMs = 20_000;
 const noFanOut: FanOut = { sinks: [], deliveries: [], later: undefined };
 
 /**
- * Publishes an event to its ordinary subscribers on the bus, and queues one `Delivery` for each of its sinks. `Sinks`
- * documents the public methods.
+ * The entry point for events that must not be lost. It publishes an event to its ordinary subscribers on the bus, and
+ * queues one `Delivery` for each of its *sinks*: the streams, rules and bridges that must store it. `keep` takes a
+ * device report and resolves with its outcome, by which the caller acknowledges it or not. `keepOutput` takes an event
+ * that a rule has produced. The list of sinks comes from the registry, and is trusted only while its *lease* is valid.
  *
  * Each batch costs calls and fsyncs whatever its size, so deliveries may be delayed to share one. The delay depends on
  * the kind of the event:
@@ -165,8 +168,8 @@ export class SinkPublisher {
   }
 
   /**
-   * Returns the sinks of a topic if the bus has nothing to do for it, and otherwise `undefined`. Throws
-   * `invalid-topic`.
+   * Returns the sinks of a topic if it has no other subscribers, so that the bus can be skipped, and otherwise
+   * `undefined`. `memo` is the sender's cache of that result. Throws `invalid-topic`.
    */
   #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
     const { host, list } = this.#deps;
@@ -185,6 +188,8 @@ export class SinkPublisher {
    * Publishes through the bus. A hook of the bus may change the topic, so the sinks are looked up in a callback that
    * runs after the hooks. Sinks are subscribers too, so the callback's result makes the bus skip them. The deliveries
    * are queued only after the bus has the event, or a subscriber could see the output of a rule before its cause.
+   *
+   * `needsRenewal` means that the lease has expired, so the outcome also waits for a confirmed list.
    */
   #publish(publication: Publication, needsRenewal: boolean): void {
     this.#throwIfStopped();

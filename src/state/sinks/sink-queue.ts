@@ -22,8 +22,10 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   /** The deadline, on the monotonic clock. `Infinity` for the output of a rule. */
   readonly untilMs: number;
   readonly done: OnDelivered;
+  /** The links of the queue's intrusive list. `livePrevious` leads towards the newer events. */
   liveNext: Delivery | undefined = undefined;
   livePrevious: Delivery | undefined = undefined;
+  /** True while the event is in its queue. */
   isLive = false;
   /** True if `Beat` or `Linger` delayed the event for a batch. */
   hasWaited = false;
@@ -76,7 +78,7 @@ export interface TenantScheduling {
    * nothing.
    */
   readonly afterAttempts: (done: () => void) => void;
-  /** Wraps the queue's timer callback, so that it is scheduled as work of the tenant. See `TenantTurns.toTimedWork`. */
+  /** Wraps the queue's timer callback, so that it is scheduled as work of the tenant. */
   readonly toTimedWork: (tick: () => void) => () => void;
 }
 
@@ -172,8 +174,9 @@ const windowBounds = { min: 1024, max: 4096 };
 const windowGrowth = 2;
 
 /**
- * The events that this node still has to deliver to one sink, in publication order. `SinkSender` owns one queue for
- * each sink. An event is in one of three states:
+ * The events that this node still has to deliver to one *sink*, in publication order. A sink is a stream, rule or
+ * bridge that must have an event before it is acknowledged. `SinkSender` owns one queue for each sink. A device report
+ * has a deadline, after which the device resends it. The output of a rule has none. An event is in one of three states:
  *
  * - _Held_ until its batch is flushed.
  * - _In flight_, together with any number of others.
@@ -184,7 +187,8 @@ const windowGrowth = 2;
  * passes. Its `done` is then called exactly once.
  *
  * A periodic tick resends the oldest unsent events. Their number is the _retry window_, which grows only while the sink
- * accepts them. The tick also raises a warning for a stuck sink, and requests a backlog for it.
+ * accepts them. The tick also raises a warning for a stuck sink, and requests a *backlog* for it: a stream that stores
+ * its events, so that they can be acknowledged.
  */
 export class SinkQueue {
   readonly #deps: SinkQueueDeps;

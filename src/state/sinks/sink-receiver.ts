@@ -25,15 +25,20 @@ export interface SinkReceiverDeps {
  */
 const batchTimeoutMs = 2000;
 /**
- * Maximum number of a batch's events that a sink gets in one turn. A whole batch of 2,000 would block the event loop
- * (decision 125).
+ * Size of a *slice*: the events of a batch that a sink gets in one event loop turn. A whole batch of 2,000 would block
+ * the event loop (decision 125).
  */
 const sliceEventsMax = 500;
 const resolved = Promise.resolve();
 
 /**
- * The receiving side: passes events to the handlers (`SinkClaim.take`) of the rules and bridges that run on this node. Events for streams do not come
- * here, because streams have their own protocol for appends. The receiver stores nothing and never retries: each failure goes back to the `SinkSender`.
+ * Passes durably published events to the handlers of the rules and bridges that run on this node. These are *sinks*: a
+ * report is acknowledged only when they have it. Events come one at a time from the `SinkSender` of any node, or in
+ * batches from a *backlog*, the stream that has stored them while the sink was stuck. `id` names the sink, as in
+ * `rule hot`.
+ *
+ * Events for streams do not come here, because streams have their own protocol for appends. The receiver stores nothing
+ * and never retries: each failure goes back to the sender.
  */
 export class SinkReceiver {
   readonly #deps: SinkReceiverDeps;
@@ -47,15 +52,19 @@ export class SinkReceiver {
   }
 
   /**
-   * Receives an event from this node's sender, which has already waited for the tenant's time slice. For `isOwn` see
-   * `SinkClaim.take`.
+   * Receives an event from this node's sender, which has already waited for the tenant's time slice. `isOwn` is true if
+   * this node generated the event's id and sends it for the first time, so that no duplicate can follow a success.
    */
   receiveLocal(id: string, event: SinkEvent, isOwn: boolean): Promise<unknown> {
     // A handler may publish. In a microtask, it cannot reenter the publisher or the queue that is sending this event.
     return resolved.then(() => this.#runHandler(id, event, isOwn));
   }
 
-  /** Receives an event from another node. See `take` of `sinksContract` for `readsBusy` and the result. */
+  /**
+   * Receives an event from another node, and resolves with `undefined` once the sink has it. If the sender sets
+   * `readsBusy`, an `overloaded` error is normally returned as its message instead, which is much cheaper than a
+   * rejection.
+   */
   receiveRemote(id: string, event: SinkEvent, readsBusy: true | undefined): Promise<string | undefined> {
     return this.#scheduleOnce(id, event).then(() => undefined, readsBusy && overloadToText);
   }

@@ -46,14 +46,16 @@ const attemptTimeoutMs = 3000;
 const resolved = Promise.resolve();
 
 /**
- * The sending side. It has one `SinkQueue` for each sink, which decides _when_ an event is sent or retried. This class
+ * Routes durably published events to their *sinks*: the streams, rules and bridges that must have an event before it is
+ * acknowledged. It has one `SinkQueue` for each sink, which decides _when_ an event is sent or retried. This class
  * decides _where_ it goes, and does so for each attempt, because a sink can move, get a backlog or be removed while an
  * event waits:
  *
  * - If the sink is no longer listed, the attempt succeeds.
  * - A stream gets an append.
- * - For a rule or bridge with a backlog, the event is appended to the backlog. It waits while the backlog opens or
- *   closes, and a full backlog accepts only outputs. The backlog's leader later delivers it with `sendBatch`.
+ * - A stuck rule or bridge can have a *backlog*, a stream that stores its events, and the event is appended there. It
+ *   waits while the backlog opens or closes, and a full backlog accepts only the outputs of rules. The backlog's leader
+ *   later delivers it with `sendBatch`.
  * - Any other rule or bridge gets it through the `SinkReceiver` of one of its nodes, which may be this one.
  */
 export class SinkSender {
@@ -143,7 +145,10 @@ export class SinkSender {
     };
   }
 
-  /** Implements `SinkQueueDeps.send`. */
+  /**
+   * Starts one attempt to deliver an event, and reports its result through `callbacks`. Returns false if none can start
+   * now, as when no node runs the sink. `isFirst` is false for a retry.
+   */
   #send(id: string, delivery: Delivery, isFirst: boolean, callbacks: DeliveryCallbacks): boolean {
     const { list, findStreamAccess, isBeatOn } = this.#deps;
     const sink = list.newest.get(id);

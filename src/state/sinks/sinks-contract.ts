@@ -8,10 +8,13 @@ export interface UnacceptedEvents {
   readonly cause: string | undefined;
 }
 
-/** The service tag of nodes that support backlogs. */
+/** The service tag of nodes that support backlogs, the streams that store the events of a stuck rule or bridge. */
 export const backlogsTag = 'backlogs';
 
-/** The internal service of every node that runs the feature `sinks`. On the wire, a sink is called a `taker`. */
+/**
+ * The internal service with which nodes deliver events to each other's *sinks*: the rules and bridges that must have a
+ * report before it is acknowledged. On the wire, a sink is called a `taker`, and is named by an id such as `rule hot`.
+ */
 export const sinksContract = defineService('scalebus.takers', {
   version: '1.0.0',
   methods: {

@@ -1,7 +1,10 @@
 import type { FeatureHost, RunningFeature } from '../../host/feature.js';
 import { nodeSinksOf } from './api/durable-publisher-of.js';
 
-/** Starts watching the sinks of the cluster, and receiving events for those of this node. */
+/**
+ * Starts watching the *sinks* of the cluster, and receiving events for those of this node. A sink is a stream, rule or
+ * bridge that must have a report before it is acknowledged.
+ */
 export function start(host: FeatureHost): RunningFeature {
   const sinks = nodeSinksOf(host);
   sinks.start();

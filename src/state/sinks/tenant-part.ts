@@ -3,7 +3,11 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { nodeSinksOf } from './api/durable-publisher-of.js';
 
-/** Adds the sink entries of a tenant's streams and rules to the search for its data. */
+/**
+ * For `scalebus tenant info` and `tenant remove`: finds the entries of a tenant's streams and rules in the list of
+ * sinks, which says what must have a report before it is acknowledged. Each is reported with the function that removes
+ * it.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const sinks = nodeSinksOf(host);

@@ -1,3 +1,8 @@
+/**
+ * A *backlog* is a stream that stores the events of a stuck rule or bridge (a *sink*), so that devices still get their
+ * acknowledgements.
+ */
+
 const prefix = 'backlog.';
 
 /** Returns the name of the stream that stores a sink's backlog, such as `backlog.rule.hot` for `rule hot`. */

@@ -1,3 +1,7 @@
+/**
+ * Gives other features access to the node's durable publisher. It delivers an event to each *sink*, which is a stream,
+ * rule or bridge that selects its topic, before the event is acknowledged.
+ */
 import { replicationOptionOf } from '../../../host/replication-factor.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
@@ -6,7 +10,8 @@ import { NodeSinks } from '../node-sinks.js';
 
 /**
  * Returns the `NodeSinks` of a node. The object exists before the node starts, and withholds acknowledgements until it
- * has loaded the list of sinks. Without replication (the option `copies`), it only accepts claims.
+ * has loaded the list of sinks. Without replication (the option `copies`), it acknowledges nothing, and serves only the
+ * sinks that run on this node.
  */
 export const nodeSinksOf = perNode('takers', (host) => new NodeSinks(host));
 

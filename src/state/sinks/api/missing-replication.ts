@@ -1,3 +1,11 @@
+/**
+ * Guards against a node that was started without the option `copies` by mistake. In a cluster with replication, an
+ * acknowledged report is stored. Such a node would acknowledge reports without waiting for that, so its brokers and
+ * gateways refuse clients.
+ *
+ * Two marks in the data directory survive a restart. `alone`: the node is new, and has not met a peer yet.
+ * `without-copies`: it was new when it met a peer with replication.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { Listeners, type Unlisten } from '../../../base/listeners.js';
 import { replicationOptionOf } from '../../../host/replication-factor.js';
@@ -32,6 +40,7 @@ export function detectMissingReplication(host: FeatureHost): void {
   }
   if (host.storage?.isNew !== true && !hasMark(host, 'alone')) return;
   const refusal = refusalOf(host);
+  /** Only peers with a lower epoch, which started earlier, count. At first that is all of them. */
   let beforeEpoch = Infinity;
   const check = (): void => {
     if (refusal.isRefused) return;
