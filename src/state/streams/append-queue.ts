@@ -24,6 +24,9 @@ interface QueuedRecord {
   readonly reject: (error: unknown) => void;
   readonly record: NewRecord;
   readonly isOnBeat: boolean;
+  /**
+   * False if the writer ignores the receipt. If that holds for a whole batch, the leader may send only one (`isBrief`).
+   */
   readonly readsReceipt: boolean;
 }
 
@@ -100,9 +103,10 @@ export class AppendQueue {
   }
 
   /**
-   * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. `isOnBeat` means
-   * that the record was batched by `Beat`, so the leader may also wait for the batches that other nodes send on the
-   * same beat.
+   * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. Device reports use
+   * it. Under load, all nodes send their reports at the same ticks of a short interval, the *beat*. `isOnBeat` means
+   * that the record was batched this way, so the leader may wait for the batches of other nodes, and sync them
+   * together.
    */
   add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: DeliveryCallbacks): void {
     const appended = this.#appendDirectly(record);

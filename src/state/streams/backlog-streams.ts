@@ -27,7 +27,12 @@ const backlogBytesMax = 1024 * 1024 * 1024;
 /** Heap budget of a batch for each requested event. */
 const eventBytes = 1024;
 
-/** Implements the streams that store the backlogs of rules and bridges. */
+/**
+ * Provides the streams in which the feature `sinks` stores *backlogs*. A device report is acknowledged only when each
+ * rule and bridge that selects it (each *sink*) has it. While one of them is stuck, its events are appended to its
+ * backlog instead. The leader of that stream later reads them in batches, and acknowledges a batch when the sink has
+ * accepted it.
+ */
 export function createBacklogStreams(streams: BacklogHost, append: BacklogStreams['append']): BacklogStreams {
   const { local } = streams;
   const { usualCopies } = streams.parts;

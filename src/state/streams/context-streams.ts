@@ -3,8 +3,10 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { EventStream, Streams } from './api.js';
 
 /**
- * Wraps `Streams` for use by programs. Appended and scheduled events get the current context, and never the `meta` of
- * forwarded headers. Built-in modules use the unwrapped API, which stores headers unchanged.
+ * Wraps `Streams` for use by programs, so that the context of the current call or event travels with what they append
+ * or schedule. The context is carried in the header `meta`. A `meta` header that the program passes itself is dropped,
+ * so that forwarding a client's headers does not let that client choose it. Built-in modules use the unwrapped API,
+ * which stores headers unchanged.
  */
 export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
   return host.keep('streams of the program', (): Streams => {

@@ -15,12 +15,16 @@ interface Declared {
 }
 
 /**
- * Interval of the check for removed streams. Polling is needed, because the directory does not notify when it drops a
- * stream.
+ * Interval of the check for removed streams. Polling is needed, because the node's directory of streams does not notify
+ * when it drops one.
  */
 const pollIntervalMs = 1000;
 
-/** Recreates the stream of a running resource after somebody has removed it. */
+/**
+ * Keeps the streams that `stream` resources declare in existence. If somebody removes such a stream while its resource
+ * still exists, this class defines it again, empty. The resource kind `stream` calls `add` for each resource that it
+ * starts.
+ */
 export class DeclaredStreams {
   readonly #host: FeatureHost;
   readonly #streams: NodeStreams;

@@ -1,3 +1,8 @@
+/**
+ * Validates, normalizes and compares stream definitions, and derives the options of the log that stores a stream. A
+ * definition says what a stream records and how long it retains it. A stream with `partitions` is stored as one stream
+ * for each partition, and together these form a *group*. `sources` are other streams whose records it collects.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { optionError, withoutUndefined } from '../../base/option-checks.js';
 import { type Partition, partitionName, partitionsMax } from '../../base/partition.js';
@@ -41,8 +46,9 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
 }
 
 /**
- * Throws `invalid-options` if a partitioned stream has sources. They are allowed with `keyAfter`, where each partition
- * collects all records and its reader filters them.
+ * Throws `invalid-options` if a partitioned stream has sources. They are allowed with `keyAfter`, the topic prefixes
+ * after which the partition key begins, which only built-in features can set. Each partition then collects all records,
+ * and its reader filters them.
  */
 export function checkPartitioned({ sources = [] }: StreamDefinition, keyAfter?: readonly string[]): void {
   if (sources.length > 0 && keyAfter === undefined) {

@@ -1,3 +1,7 @@
+/**
+ * Declares the feature `streams`. A stream records events on disk, so that programs can read them later. A consumer is
+ * a reader whose position is stored.
+ */
 import { createLazyMethods } from '../../host/lazy-methods.js';
 import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';

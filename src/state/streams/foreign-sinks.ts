@@ -9,9 +9,12 @@ import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 const pollIntervalMs = 1000;
 
 /**
- * Registers streams as sinks on behalf of leaders without replication, which register nothing themselves. These streams
- * then miss no acknowledged report while replication is turned on node by node. Leaders of older releases are skipped,
- * because they would store each report twice.
+ * Registers streams as *sinks* on behalf of other nodes. A sink is listed in the registry, and a device report on its
+ * topics is acknowledged only when the sink has it. A stream's leader normally registers (*claims*) it, but a leader
+ * without replication (the option `copies`) does not.
+ *
+ * With this class, its streams miss no acknowledged report while replication is turned on node by node. Leaders of
+ * older releases are skipped, because they would store each report twice. `directory` tracks the leader of each stream.
  */
 export class ForeignSinks {
   readonly #directory: StreamDirectory;

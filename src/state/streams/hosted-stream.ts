@@ -57,7 +57,7 @@ export type AppendDeadLetter = (stream: string, record: NewRecord, source: Strea
 
 const noConsumers: ReadonlyMap<string, ConsumerCoordinator> = new Map();
 
-/** Key of the owner's state in the table of positions. It is not a valid consumer name. */
+/** Key of the state that `saveOwnerState` stores in the table of positions. It is not a valid consumer name. */
 const ownerKey = '$owner';
 
 /** Maximum length of a dead letter's reason, which must fit into a header. */
@@ -70,8 +70,12 @@ const reasonLengthMax = 1000;
 const deployWindowMs = 3_600_000;
 
 /**
- * A stream that this node leads, with its recorder, its consumers and its incoming transfers. `StreamLeader` does the
- * appends.
+ * A stream that this node leads. It serves reads, and owns the following parts:
+ *
+ * - `StreamLeader` does the appends.
+ * - The *recorder* appends the bus events on the stream's topics.
+ * - A *consumer* is a named reader with a stored position. Its *members* are the programs that share its events.
+ * - A *transfer* brings in the records of another log (an *origin*), such as the stream of an edge.
  *
  * `LocalStreams` creates one when it opens an unreplicated stream, or when this node becomes the leader of a replicated
  * one. It serves requests until `retire` is called, and is never reopened: a change of the definition creates a new
@@ -131,6 +135,7 @@ export class HostedStream {
     return this.leader.definition;
   }
 
+  /** Briefly delays a batch of reports until those of other nodes have arrived, so that they share one sync. */
   get beat(): BeatJoin {
     return (this.#beat ??= new BeatJoin(this.#parts.clock));
   }
@@ -189,7 +194,10 @@ export class HostedStream {
     return new LogSource(this.leader.log, request, { syncs, lives: this.#generations });
   }
 
-  /** Returns the generations of the log, oldest first. */
+  /**
+   * Returns the generations of the log, oldest first. A restored disk reuses sequences for new records, so only a
+   * generation and a sequence together identify a record.
+   */
   generations(): readonly LogGeneration[] {
     return this.#generations.list();
   }
@@ -254,8 +262,9 @@ export class HostedStream {
   }
 
   /**
-   * Adds a member to a consumer. No handler may get an event outside its `topics`, so a member with other topics gets
-   * `incompatible` until the consumer is vacant.
+   * Adds a member to a consumer, which then gets its events through `sink`. No handler may get an event outside its
+   * `topics`, so a member with other topics gets `incompatible` until the consumer's other programs have stopped. The
+   * setting `earlier` records how far the consumer got with each earlier set of topics.
    */
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const { consumer: name, takesTurns = false } = request;
@@ -337,6 +346,7 @@ export class HostedStream {
     return { name, id: log.id, ...nodes, available: true, definition: shown, first, next, bytes, consumers };
   }
 
+  /** Returns a sample of the stream's metrics. */
   reading(): Reading<'stream'> {
     const { name, log, replicated, definition } = this.leader;
     const replicas = 1 + (replicated?.inSyncFollowers().length ?? 0);
@@ -528,7 +538,8 @@ export class HostedStream {
 
   /**
    * With `untilAcknowledged`, deletes the records that every consumer has acknowledged. A hub counts as a consumer: the
-   * log retains what it still needs.
+   * log retains what it still needs. `isSent` means that the hub has just stored more, so that a stream without
+   * consumers is trimmed too.
    */
   #trim(isSent = false): void {
     if (this.definition.retention?.untilAcknowledged !== true || (this.#consumers.size === 0 && !isSent)) return;

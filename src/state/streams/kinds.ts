@@ -36,8 +36,9 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
 }
 
 /**
- * The resource kind `stream`, whose fields are the stream's definition. Deleting the document does not delete the
- * stream, because a rollback could not bring its records back.
+ * The code that checks and runs YAML resources of the kind `stream`, whose fields are the stream's definition. Starting
+ * one creates the stream, or updates it if the definition differs. Deleting the document does not delete the stream,
+ * because a rollback could not bring its records back.
  */
 function createStreamKind(host: FeatureHost): ResourceKind {
   let declared: DeclaredStreams | undefined;

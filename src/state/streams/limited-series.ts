@@ -30,8 +30,9 @@ export const ownSeriesMax = 100;
 export const othersName = '(others)';
 
 /**
- * Exports the readings of many streams or consumers with bounded cardinality. The first `ownSeriesMax` get their own
- * series. All others share one, which has the sum of their counters and the maximum of their gauges.
+ * Exports the metrics of many streams or consumers with bounded cardinality. A *reading* is one sample of the metrics
+ * of one of them. The first `ownSeriesMax` get their own series. All others share one, which has the sum of their
+ * counters and the maximum of their gauges.
  */
 export class LimitedSeries<Label extends string = string> {
   readonly #metrics: Metrics;
@@ -99,6 +100,7 @@ export class LimitedSeries<Label extends string = string> {
   }
 }
 
+/** The export state of one stream or consumer. `isOwn` is false if it uses the shared series. */
 interface Row {
   readonly labels: MetricLabels;
   readonly isOwn: boolean;

@@ -65,13 +65,15 @@ type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'st
 const quickReplicationBytes = 1024 * 1024;
 
 /**
- * The streams that this node leads. It is the local implementation of `StreamHost`, called by this node's programs and
- * by the RPC handlers for other nodes. Only a node with a data directory has one.
+ * The streams that this node leads, which means that it accepts their records and serves their readers. Each open one
+ * is a `HostedStream`. This class is the local implementation of `StreamHost`, called by this node's programs and by
+ * the RPC handlers for other nodes. Only a node with a data directory has one. It announces its streams in the
+ * `directory`, from which all nodes learn the leader of each stream.
  *
  * An unreplicated stream is managed here. Its definition is a row in the state store, and it is in one of these states:
  *
  * - _Opening_ (`#opening`), and then _open_ (`#streams`).
- * - _Retired_ (`#retired`): it has lost a conflict with another leader, and is handing its records over.
+ * - _Retired_ (`#retired`): another node has created the same stream earlier, so this one is handing its records over.
  * - _Closed_ (`closed`) for a change or a removal. If the disk fails, that step is retried.
  *
  * A replicated stream is managed by `#replicated`, which calls `host` and `unhost` when this node gains and loses the
@@ -288,6 +290,10 @@ export class LocalStreams implements StreamHost {
     await stream.ready();
   }
 
+  /**
+   * Replaces the definition of a stream. With `onlyRaises`, it adopts only the settings that make the stream retain
+   * more.
+   */
   update(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
     return this.#serialize(() => {
       const known = this.#find(name).definition;
@@ -423,6 +429,10 @@ export class LocalStreams implements StreamHost {
     await this.closed.whenDeleted(name);
   }
 
+  /**
+   * Appends a batch. `beatOf` names the sending node if it batches reports at the common interval of all nodes (the
+   * *beat*). The batch may then wait for those of other nodes, to share their sync.
+   */
   async append(
     name: string,
     records: readonly ReceivedRecord[],

@@ -35,6 +35,9 @@ export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
   #queue: AppendQueue | undefined;
+  /**
+   * Remembers recent reads, to report a gap if the stream was merged after a network partition. Created on first use.
+   */
   #past: PastReadings | undefined;
 
   constructor(name: string, parts: NodeStreamParts) {
