@@ -1,3 +1,10 @@
+/**
+ * The entry point to streams on one node: it defines, opens, lists and removes them, wherever they are stored.
+ *
+ * A stream's _place_ is its entry in the directory: its leader (`home`), its definition, and whether that leader
+ * announces the stream now (`present`). With replication, a stream that records topics also has a _sink entry_ in the
+ * registry, which makes the acknowledgement of a device report wait until the stream has stored it.
+ */
 import { findGivenMs } from '../../config/given-time.js';
 import { onAbort } from '../../base/abort-listener.js';
 import type { Clock } from '../../base/clock.js';
@@ -66,7 +73,10 @@ export interface NodeStreamsParts
   readonly findHost: (node: string) => StreamHost | undefined;
   /** Returns the nodes that serve streams, including those that are still opening theirs. */
   readonly servers?: () => readonly string[];
-  /** Returns true while a member with a data directory does not serve its streams yet, and so cannot be queried. */
+  /**
+   * The durable publisher, which delivers device reports to streams and manages their sink entries. Set only with
+   * replication.
+   */
   readonly hasStartingPeer?: () => boolean;
   /** Resolves with true if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
@@ -257,6 +267,9 @@ export class NodeStreams implements Streams {
     return this.#getHandle(name);
   }
 
+  /**
+   * Merges a definition into that of an existing stream without lowering any setting, and warns if they still differ.
+   */
   async #raise(name: string, given: StreamDefinition): Promise<void> {
     const { directory, usualCopies, logger } = this.#parts;
     const { definition: known = {}, present = false } = directory.find(name) ?? {};
@@ -286,7 +299,8 @@ export class NodeStreams implements Streams {
 
   /**
    * Like `define` with `exact`, but never changes an existing stream. Resolves with false if the stream exists with
-   * other values of `copies` or `strict`. New partitions get `keyAfter`.
+   * other values of `copies` or `strict`. `keyAfter` applies to new partitions: it lists topic prefixes that are
+   * skipped when the partition key is taken from a topic.
    */
   async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
@@ -335,6 +349,7 @@ export class NodeStreams implements Streams {
     });
   }
 
+  /** Sends a new definition to the leader. With `onlyRaises`, the leader lowers no setting. */
   async #change(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
     const { directory, clock } = this.#parts;
     const place = directory.find(name);
@@ -608,6 +623,7 @@ export class NodeStreams implements Streams {
     }
   }
 
+  /** Creates a stream that the directory does not list. `replica` is a node that may still have it, if any. */
   async #createNew(name: string, given: StoredDefinition, replica: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const defaultReplicas = usualCopies?.();
@@ -630,6 +646,7 @@ export class NodeStreams implements Streams {
     await this.#conflicts?.check(name);
   }
 
+  /** Waits briefly until the directory lists the stream. Resolves with false if it does not. */
   async #waitForPlace(name: string): Promise<boolean> {
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => this.#isKnown(name);

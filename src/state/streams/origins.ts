@@ -24,8 +24,10 @@ const checkpointKey = '$listed';
 const checkpointStep = 1000;
 
 /**
- * Tracks which records of other logs a stream has, so that a repeated transfer stores no duplicates. An _origin_ is
- * such a log, or one generation of it.
+ * Tracks which records of other logs a stream has, so that a repeated transfer stores no duplicates. A stream with
+ * `sources` collects other streams, such as those of edges, and a _transfer_ is one chunk of their records. An _origin_
+ * is the log of such a source, or one generation of it (the records appended while it was open once). `HostedStream`
+ * uses this class on the leader of the collecting stream.
  *
  * The log is the source of truth, because each transferred batch carries its origin and its sequences there. The table
  * only holds a row for each origin as a checkpoint, which is never ahead of the log. After a crash, a position is

@@ -4,7 +4,11 @@ import { RecordWriter } from '../../io/storage/machine/record-writer.js';
 import type { RecordBatch } from '../../io/storage/log.js';
 import type { Transfer } from './stream-host.js';
 
-/** Puts a prefix before the topic of each event. Records keep their sequences and times. Throws `invalid-value` for a malformed batch. */
+/**
+ * Puts a prefix before the topic of each event in a chunk of transferred records. A hub calls it before it stores the
+ * records of an edge whose account has a topic prefix. Records keep their sequences and times. Throws `invalid-value`
+ * for a malformed batch.
+ */
 export function prefixTopics(transfer: Transfer, prefix: string): Transfer {
   return {
     ...transfer,

@@ -2,9 +2,16 @@ import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js
 import { awaitedHandler, reportsFailures } from '../../cluster/bus/bypass.js';
 import type { WriteTiming } from '../../io/storage/log.js';
 
-/** The receiver of the bus events that a stream records. */
+/**
+ * The callbacks that receive the bus events which a stream records: those of its `StreamRecorder`, or of a buffer while
+ * this node is about to become the leader.
+ */
 export interface FeedSink {
-  /** Resolves when the event is stored. The sink reports a failure itself, because the bus does not log it. */
+  /**
+   * Resolves when the event is stored. `timing` is `turn` if someone waits for the event, so that it is written in this
+   * turn of the event loop, and `tick` if the write may be delayed for batching. The sink reports a failure itself,
+   * because the bus does not log it.
+   */
   readonly record: (event: BusEvent, timing: WriteTiming) => Promise<void> | undefined;
   /** Reports that events are missing since this time, by default since now. */
   readonly miss: (sinceMs?: number) => void;
@@ -22,14 +29,17 @@ export interface EarlyFeed {
 const queueMax = 65_536;
 
 /**
- * The bus subscription of a stream. A handover replaces its sink instead of subscribing again, so that no event falls
- * between two subscriptions.
+ * The bus subscription through which a stream records its `topics`. When the leadership is handed over, the next leader
+ * subscribes early and buffers the events. It then replaces the sink instead of subscribing again, so that no event
+ * falls between two subscriptions.
  */
 export class RecorderFeed {
   sink: FeedSink;
   readonly subscription: BusSubscription;
 
-  /** For a partition, `stream` is the name of the whole stream; see `subscriptionId`. */
+  /**
+   * For a partition, `stream` is the name of the whole stream, because all partitions must share one subscription id.
+   */
   constructor(bus: BusApi, stream: string, topics: readonly string[], sink: FeedSink) {
     this.sink = sink;
     const options = {

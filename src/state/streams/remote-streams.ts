@@ -36,7 +36,10 @@ const messagesAhead = 64;
  */
 const unpackedCalls = 1000;
 
-/** The RPC client for the streams that another node leads. */
+/**
+ * The RPC client for the streams that another node leads. `NodeStreams` has one for each such node, and uses it through
+ * the same `StreamHost` interface as its local streams. `stream-service.ts` is the server side.
+ */
 export class RemoteStreams implements StreamHost {
   readonly #client: ServiceClient<StreamMethods>;
   readonly #node: string;
@@ -174,10 +177,15 @@ export class RemoteChunks implements ChunkSource {
   }
 }
 
-/** The local side of a member of a consumer whose stream is led by another node. */
+/**
+ * The connection between a member of a consumer (one handler or loop of a program on this node) and the stream's leader
+ * on another node. It sends credit and settlements, which are the results of handling events, and passes the delivered
+ * events to `sink`.
+ */
 class RemoteMember implements MemberPort {
   readonly messages: PushQueue<MemberMessage> = new PushQueue();
   readonly #sink: MemberSink;
+  /** The batches of settlements that the leader has not stored yet, by message number. */
   readonly #settling = new Map<number, { readonly resolve: () => void; readonly reject: (error: unknown) => void }>();
   #lastNumber = 0;
   #hasLeft = false;

@@ -31,8 +31,12 @@ const scheduleTimeoutMs = 15_000;
 const retryMs = 100;
 
 /**
- * Implements `publishAt` with replication, by storing each event as a key of a strict placement role. The key is
- * deleted only when the sinks of its topic have the event.
+ * Implements `publishAt` with replication, so that a scheduled event survives the loss of a node.
+ *
+ * The events are stored in placement, the replicated key-value store for small state. A _role_ is one namespace of it,
+ * and a _slot_ is a group of keys with one owner node. This role has only slot 0, whose owner publishes the events when
+ * they are due. A key is `<due time> <counter> <life>`. It is deleted only when the sinks of its topic (the streams,
+ * rules and bridges that select it) have the event.
  */
 export class ReplicatedScheduler {
   readonly #parts: ReplicatedSchedulerParts;
@@ -72,6 +76,7 @@ export class ReplicatedScheduler {
     this.#alarm.stop();
   }
 
+  /** Handles a `schedule` call on the owner. The event is queued once the replicas have confirmed it. */
   #store({ key, body }: OwnedCall): CallResult {
     const waiting = this.#waiting;
     if (waiting.size >= scheduledMax) {

@@ -16,7 +16,10 @@ export interface StoredDefinition extends StreamDefinition {
   readonly inherited?: true;
   /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
   readonly partition?: StoredPartition;
-  /** Accompanies `partitions` until the partitions are created; see `Partition.keyAfter`. */
+  /**
+   * Topic prefixes that are skipped when the partition key is taken from a topic. It accompanies `partitions` until the
+   * partitions are created.
+   */
   readonly keyAfter?: readonly string[];
 }
 
@@ -34,7 +37,10 @@ export function partitionOf(definition: StoredDefinition): StoredPartition | und
   return definition.partition;
 }
 
-/** Another node with a data directory; see `DataNode`. */
+/**
+ * Another node with a data directory. `copies` is its node option, and `isCurrent` is false for an older release, which
+ * supports neither a third replica nor a change of `copies` or `strict`.
+ */
 interface OtherNode {
   readonly name: string;
   readonly copies: ReplicationOption | undefined;
