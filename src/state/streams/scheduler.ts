@@ -33,8 +33,9 @@ export const scheduledMax = 100_000;
 export const timerDelayMaxMs = 60_000;
 
 /**
- * Publishes events at a later time, by the wall clock. The events are stored, so they survive a restart. Those that
- * became due while the node was down are published when it is back. One timer serves all events.
+ * Implements `publishAt` without replication: publishes events at a later time, by the wall clock. The events are
+ * stored on this node, so they survive a restart. Those that became due while the node was down are published when it
+ * is back. One timer serves all events.
  */
 export class Scheduler {
   readonly #parts: SchedulerParts;

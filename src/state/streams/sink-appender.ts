@@ -4,8 +4,12 @@ import type { NodeStreamParts } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
 
 /**
- * Appends the events that the durable publisher delivers to streams and backlogs. They become the same records as
- * events recorded from the bus, but with an id for deduplication.
+ * Appends device reports and other durable events to streams. With replication, the durable publisher (`Sinks`) does
+ * not rely on the bus: it delivers each such event to the streams that select its topic, and acknowledges it only when
+ * they have stored it. It also appends to _backlogs_, the streams in which events wait for a stuck rule or bridge.
+ *
+ * The events become the same records as events recorded from the bus, but with an id for deduplication. `isOnBeat` is
+ * true if an event has already waited to be batched with others, which happens under load.
  */
 export class SinkAppender {
   readonly #parts: NodeStreamParts;

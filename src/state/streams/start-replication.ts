@@ -58,6 +58,7 @@ const replicationContract = defineService('scalebus.stream-copies', {
  * since the fork.
  */
 const mergeTimeoutMs = 30_000;
+/** Period of the rate limit for warnings about stored files that lack a replica. Each file is a stream. */
 const fileWarningMs = 86_400_000;
 
 /** Starts stream replication, so that this node can hold replicas and lead replicated streams. */
@@ -116,8 +117,9 @@ export async function startReplication({
 }
 
 /**
- * Makes every member publish a marker event on `topic`, through a call that every release serves. Returns all members,
- * because one that does not respond may still have published its marker.
+ * Makes every member publish a marker event on `topic`, through a call that every release serves. During a handover, a
+ * node's marker shows the next leader that this node's events now reach it. Returns all members, because one that does
+ * not respond may still have published its marker.
  */
 async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
   const value = { level: 'debug', text: 'a stream changes its leader', timeMs };

@@ -125,8 +125,8 @@ function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['s
 }
 
 /**
- * Starts the replicated scheduler for `publishAt`. A node joins its placement role only once the cluster has had a
- * scheduled event.
+ * Starts the replicated scheduler for `publishAt`, or returns `undefined` without replication. The scheduler stores its
+ * events in a namespace of placement (a role), which a node joins only once the cluster has had a scheduled event.
  */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<ReplicatedScheduler | undefined> {
   const { name: self, environment, storage, stopRequested } = host;
@@ -151,6 +151,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
   return scheduler;
 }
 
+/** Returns a member whose release does not support partitions, if any. */
 function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
   return findMissingCapability(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
 }

@@ -19,7 +19,7 @@ export interface AppendRequest extends AppendOptions {
   readonly value: unknown;
 }
 
-/** A guest's request to read a stream. Times are in milliseconds since 1970. */
+/** A request to read a stream. Times are in milliseconds since 1970. */
 export interface StreamQuery {
   readonly stream: string;
   readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: number };
@@ -39,8 +39,8 @@ export interface ConsumerReset {
 }
 
 /**
- * The built-in service through which guests, such as the command line, use streams. Every node serves it, wherever the
- * streams are stored.
+ * The built-in service through which guests use streams. A guest is a program that connects to a node without joining
+ * the cluster, such as the command line. Every node serves it, wherever the streams are stored.
  */
 export const streamAccessContract = defineService('scalebus.stream-access', {
   version: '1.0.0',

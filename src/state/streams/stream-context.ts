@@ -1,3 +1,8 @@
+/**
+ * The dependencies that `start.ts` passes to the two halves of streams: the leader side (`LocalStreams`), and the
+ * handles through which programs on any node use a stream. The file also has the interfaces between the leader side and
+ * replication.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { HeapReading } from '../../cluster/access/heap-guard.js';
@@ -24,7 +29,9 @@ export interface LocalStreamsParts {
   /** The name of this node. */
   readonly self: string;
   readonly logs: Logs;
-  /** The link between streams and resources. `undefined` where streams run without a node. */
+  /**
+   * Says which resources, such as a bridge or a history, own a stream. `undefined` where streams run without a node.
+   */
   readonly owners?: StreamOwners;
   readonly store: StateStore;
   readonly bus: BusApi;
@@ -51,7 +58,10 @@ export interface LocalStreamsParts {
   readonly concerns: NodeHealth;
   /** Returns the replication factor of a stream whose definition has none. */
   readonly usualCopies?: () => ReplicationFactor | undefined;
-  /** The durable publisher. Set only with replication. */
+  /**
+   * The durable publisher, which holds back the acknowledgement of a device report until the streams have it. Set only
+   * with replication.
+   */
   readonly sinks?: Sinks | undefined;
   /** Measures the heap. Without it, the number of streams has no limit. */
   readonly readHeap?: (() => HeapReading) | undefined;
@@ -72,6 +82,7 @@ export interface NodeStreamParts {
   readonly metrics: Metrics;
   readonly concerns: NodeHealth;
   readonly decoder: ValueDecoder;
+  /** Lets an event that is suspected of crashing the process run while no other consumer of the node handles one. */
   readonly turns: ExclusiveTurns;
   /** The heap size at which the process runs out of memory. */
   readonly heapLimitBytes?: number | undefined;
@@ -127,6 +138,7 @@ export interface AdoptedStream {
 
 /** Manages the files of replicated streams, and decides when this node is their leader. */
 export interface ReplicatedStreamManager {
+  /** Returns true if this node has a replica of the stream. */
   has(stream: string): boolean;
   /** Returns true if this node has recorded the removal of the stream with this id. */
   isRemoved(id: string): boolean;

@@ -1,3 +1,7 @@
+/**
+ * The node-to-node RPC protocol of streams, by which any node appends to, reads and consumes a stream that another node
+ * leads. `RemoteStreams` is the client, and `streamHandlers` the server.
+ */
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ConsumerInfo, StreamDefinition } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
@@ -12,8 +16,10 @@ export type SentResult =
   | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean; readonly reason?: string };
 
 /**
- * A message from a member of a consumer to the stream's leader. The first one is `join`. `settled` is the last one of a
- * member that leaves with `isSettled` (see `MemberPort.leave`); older releases ignore it.
+ * A message from a member of a consumer (one handler or loop of a program) to the stream's leader. The first one is
+ * `join`. `request` grants credit for more events, and `settle` reports the results of handled ones. `settled` is the
+ * last message of a member that leaves after it has settled every event that its program has seen; older releases
+ * ignore it.
  */
 export type MemberMessage =
   | { readonly kind: 'join'; readonly request: ConsumerRequest }
@@ -41,7 +47,10 @@ interface SentAppend {
    * stores nothing and returns no results.
    */
   readonly packed?: Uint8Array;
-  /** The node on whose beat the records were batched. Older releases neither send nor read it. */
+  /**
+   * The sender's name, if it has batched the records at its regular interval under load (its beat). The leader may then
+   * wait for the batches of other nodes. Older releases neither send nor read it.
+   */
   readonly beatOf?: string | undefined;
   /**
    * If set and all records are stored, the only result is the receipt of the last one. Older releases ignore it, and

@@ -44,7 +44,7 @@ export interface DataNode extends NodeId, DataOffer {
   readonly isCurrent: boolean;
 }
 
-/** The leader, followers and definition of a stream, as far as this node knows. */
+/** The place of a stream: its leader, followers and definition, as far as this node knows. */
 export interface StreamPlace extends FollowerNames {
   /** The leader. */
   readonly home: string;
@@ -73,9 +73,9 @@ const dataRow = '$data';
 const preferredRow = '$wish ';
 
 /**
- * Tracks the leader of each stream. Every leader writes a row for each of its streams into a table that is replicated
- * to all nodes. Rows whose key begins with `$` describe the node itself: whether it can hold replicas, and which
- * streams it prefers to lead.
+ * Tracks the leader of each stream, so that any node can route requests to it. Every leader writes a row for each of
+ * its streams, its _claim_, into a table that is replicated to all nodes. Rows whose key begins with `$` describe the
+ * node itself: whether it can hold replicas, and which streams it prefers to lead.
  *
  * A leader is _present_ while its row is in that table. If several nodes claim one stream, `outranks` picks the winner.
  *
@@ -204,7 +204,7 @@ export class StreamDirectory {
     };
   }
 
-  /** True if this node is a preferred leader of a stream; see `preferAsLeader`. */
+  /** True if this node has announced work that only the leader of the stream can do. */
   isPreferredLeader(name: string): boolean {
     return this.#preferredHere.has(name);
   }

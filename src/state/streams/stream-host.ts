@@ -1,3 +1,10 @@
+/**
+ * The interface between the users of a stream and its leader. `LocalStreams` implements it on the leader, and
+ * `RemoteStreams` over RPC.
+ *
+ * A _member_ of a consumer is one handler or `for await` loop of a program, and the members share the consumer's
+ * events. A member _settles_ an event by reporting the result of handling it.
+ */
 import type { CallerRetries } from '../../cluster/rpc/machine/retry-policy.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { NewRecord } from './machine/packed-records.js';
@@ -63,10 +70,11 @@ export interface ChunkSource {
 /**
  * A member's report on one delivered event.
  *
- * - `done` with `upTo` acknowledges all events up to the sequence.
- * - `later` with `isStopping` means that no handler has seen the event, and the member wants no more. Older releases do
- *   not read this flag.
- * - `working` with `beginsTurn` is the response to `Deliveries.needsTurn`.
+ * - `done` acknowledges the event, and with `upTo` all events up to the sequence.
+ * - `later` requests a redelivery. With `isStopping`, no handler has seen the event, and the member wants no more.
+ *   Older releases do not read this flag.
+ * - `never` sends the event to the dead-letter stream.
+ * - `working` restarts the acknowledgement deadline. With `beginsTurn`, it is the response to `Deliveries.needsTurn`.
  */
 export type Settlement =
   | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
@@ -79,8 +87,8 @@ export interface Deliveries {
   readonly chunk: Chunk;
   readonly attempts: readonly number[];
   /**
-   * True for a single event that must be handled while no other one runs in its process. The member reports when that
-   * is the case, and waits for the leader's response.
+   * True for a single event that is suspected of crashing its process, and must be handled while no other one runs
+   * there. The member reports when that is the case, and waits for the leader's response.
    */
   readonly needsTurn?: boolean;
 }
@@ -117,8 +125,8 @@ export interface ConsumerRequest {
 /** Hints on how a batch of records is appended. */
 export interface AppendHints {
   /**
-   * The node on whose beat (see `Beat`) the records were batched. The leader may then wait for the batches of other
-   * nodes.
+   * The sending node, if it has batched the records at its regular interval under load (its beat). The leader may then
+   * wait for the batches of other nodes.
    */
   readonly beatOf?: string | undefined;
   /**
@@ -141,7 +149,10 @@ export interface StreamHost {
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;
   join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort>;
-  /** Returns the first sequence of another log that the stream does not have yet; see `Transfer`. */
+  /**
+   * Returns the first sequence of another log that the stream does not have yet, which is where the next transfer
+   * begins.
+   */
   transferPosition(stream: string, log: string): Promise<number>;
   /**
    * Stores records of another log without duplicates, and returns the new position. The records keep their time,
@@ -163,6 +174,9 @@ export interface StreamHost {
    */
   update(stream: string, definition: StreamDefinition, onlyRaises?: boolean): Promise<void>;
   remove(stream: string): Promise<void>;
-  /** Calls `NodeStreams.whenKnown` on another node. Releases before 0.3.0 reject it. */
+  /**
+   * Resolves with true once every peer of that node knows the streams that it leads, or with false if one is slow. Only
+   * remote hosts have it, and releases before 0.3.0 reject it.
+   */
   whenKnown?(): Promise<boolean>;
 }

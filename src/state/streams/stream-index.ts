@@ -12,7 +12,8 @@ import { shortenKey } from '../../io/nodejs/shorten-key.js';
 export const idsMax = 100_000;
 
 /**
- * An in-memory index that an `append` with an id or with `expect` needs. It is built from the log on first use, so
+ * An in-memory index of a stream's records on its leader. An `append` with an id needs one to detect a duplicate, and
+ * an `append` with `expect` needs one to find the newest record of its topic. It is built from the log on first use, so
  * other streams do not pay for it. Records that are appended meanwhile are added by `add`.
  */
 export interface StreamIndex {
@@ -30,7 +31,7 @@ export interface IndexedRecord {
   readonly sequence: number;
 }
 
-/** The ids of the newest records. */
+/** Maps the ids of the newest records to their sequences, so that a retried append is not stored twice. */
 export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #sequences: IndexTable<number>;

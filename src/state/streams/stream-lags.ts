@@ -6,7 +6,7 @@ import { findBacklogPosition } from './backlog-streams.js';
 import type { LocalStreams } from './local-streams.js';
 import { findRecordTime } from './record-time.js';
 
-/** Returns the lag of a reader at a position in a log. */
+/** Returns the lag of a reader at a position in a log: how many records wait for it, and the age of the oldest. */
 export function findLogLag(log: Log, position: number, clock: Clock): Pick<FoundLag, 'waiting' | 'findOldestMs'> {
   const from = Math.max(position, log.first);
   const findOldestMs = async (): Promise<number> => {
@@ -16,7 +16,10 @@ export function findLogLag(log: Log, position: number, clock: Clock): Pick<Found
   return { waiting: log.end - from, findOldestMs };
 }
 
-/** Returns the lags of the consumers and backlogs of the streams that this node leads. */
+/**
+ * Returns the lags of the streams that this node leads: one for each consumer, and one for each backlog, which is a
+ * stream in which reports wait for a stuck rule or bridge.
+ */
 export function findStreamLags(local: LocalStreams, clock: Clock): readonly FoundLag[] {
   return local.names().flatMap((stream): readonly FoundLag[] => {
     const hosted = local.findHosted(stream);

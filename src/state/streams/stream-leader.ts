@@ -18,7 +18,10 @@ import type { IndexOwner } from './capacity/index-table.js';
 import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
 
-/** An observer of the ids and origins of newly appended records. */
+/**
+ * An observer of newly appended records, with which a merge after a network partition recognizes records that the
+ * leader already has. It gets their ids, and for collected records the source log (origin).
+ */
 export interface RecordWatcher {
   readonly ids: StreamIndex;
   addOrigin(origin: BatchOrigin): void;
@@ -100,11 +103,15 @@ export class StreamLeader {
     this.#refusingAt = refuses ? retentionOf(definition) : undefined;
   }
 
+  /** The stream and the heap budget to which the indexes of this leader are charged. */
   get indexPlace(): IndexOwner {
     return { stream: this.name, capacity: this.#capacity };
   }
 
-  /** Stores a record; see `EventStream.append`. */
+  /**
+   * Stores a record, and resolves with its receipt once it is confirmed. A duplicate id gets the sequence of the
+   * earlier record. Rejects with `conflict` if the topic has a record after `expect`.
+   */
   async append(record: ReceivedRecord): Promise<AppendReceipt> {
     const { head, expect } = record;
     for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
@@ -219,8 +226,8 @@ export class StreamLeader {
   }
 
   /**
-   * Sets the generations of the log. A generation begins before its first record is written, and is stored before that
-   * record is confirmed.
+   * Sets the generations of the log, which give the records of each opening an id of their own. A generation begins
+   * before its first record is written, and is stored before that record is confirmed.
    */
   useLives(generations: LogGenerations): void {
     this.#generations = generations;
@@ -354,8 +361,8 @@ export function isAtLimit(error: unknown): boolean {
 }
 
 /**
- * Encodes a head, and caches the last one. The result is valid until the next call. A head MUST NOT change once it was
- * encoded.
+ * Encodes the metadata (head) of a record, and caches the last one. The result is valid until the next call. A head
+ * MUST NOT change once it was encoded.
  */
 function headToBytes(head: RecordHead): Uint8Array {
   if (head === lastHead.head) return lastHead.bytes;

@@ -23,6 +23,7 @@ export function listOwnerIds(stream: string): readonly string[] {
   return bridge === null ? [`stream/${whole}`] : [`stream/${whole}`, `bridge/${bridge[1]}`];
 }
 
+/** Returns the ids of the resources that can limit a stream's retention: its owners and its tenant. */
 function listLimitingIds(stream: string): readonly string[] {
   const [ids, tenant] = [listOwnerIds(stream), findTenant(stream)];
   return tenant === undefined ? ids : [...ids, `tenant/${tenant}`];
@@ -31,6 +32,11 @@ function listLimitingIds(stream: string): readonly string[] {
 /**
  * Applies the state of resources to the streams of a node: which streams must exist, which are in a grace period, and
  * which may write on a full disk.
+ *
+ * A stream's _owner_ is the resource that declares it: a stream document, a history or a bridge. When a change of the
+ * owner lowers the retention, the discarded records stay on disk for a _grace period_, hidden from readers, so that a
+ * rollback brings them back. The _reserve_ is disk space that ordinary writes may not use. A _shrinking_ stream, whose
+ * limits were lowered on a low disk, may use it, because it must write before it can delete.
  */
 export class StreamOwners {
   readonly #owners: DataOwners;

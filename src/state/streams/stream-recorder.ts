@@ -41,12 +41,13 @@ function isInvalidEventError(error: unknown): error is ClusterError {
 }
 
 /**
- * Appends the events that the bus delivers to a stream. It never slows a publisher down. Events that it cannot store
- * are represented by a _gap record_, which gives the period in which events are missing. A publisher that waits for
- * `handled` knows that its event is stored.
+ * Records the `topics` of a stream on its leader, by appending the events that the bus delivers. It never slows a
+ * publisher down. Events that it cannot store are represented by a _gap record_, which gives the period in which events
+ * are missing. A publisher that waits for `handled` knows that its event is stored.
  *
  * A loss sets `#missedSinceMs`. The gap record is written before the next event, or by a retry timer, so it always
- * precedes the events that follow the loss. With replication, the recorder also registers the stream as a sink.
+ * precedes the events that follow the loss. With replication, the recorder also registers the stream as a sink
+ * (`#claim`), so that a device report is acknowledged only once the stream has stored it.
  */
 export class StreamRecorder {
   readonly feed: RecorderFeed;
@@ -63,7 +64,7 @@ export class StreamRecorder {
    * does not slow the others.
    */
   readonly #smallGate = new FastPathGate(largeInRowMax);
-  /** The reusable head for events without headers. */
+  /** The reusable metadata (head) for events without headers. */
   #plainHead: RecordHead | undefined;
   #isStopped = false;
   /**
