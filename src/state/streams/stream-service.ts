@@ -30,7 +30,8 @@ export function streamHandlers(local: LocalStreams, sinks?: Sinks): Omit<Service
     update: ({ stream, definition, onlyRaises }) => local.update(stream, definition, onlyRaises),
     remove: async ({ stream }) => {
       await local.remove(stream);
-      // The caller removes the sink entry too, but it may be gone by now, or run without replication.
+      // Delete the registry entry that makes device reports wait for this stream. The caller does that too, but it may
+      // be gone by now, or run without replication.
       void sinks?.remove('stream', stream);
     },
   };
@@ -54,7 +55,8 @@ export async function* chunksOf(source: ChunkSource): AsyncGenerator<Uint8Array,
 }
 
 /**
- * Serves one remote member of a consumer. Its messages are handled in order, while events flow in the other direction.
+ * Serves one member of a consumer, which is a handler or loop on another node. Its messages grant credit and report the
+ * results of events (settlements). They are handled in order, while events flow in the other direction.
  */
 async function* serveMember(
   local: LocalStreams,

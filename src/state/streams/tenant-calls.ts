@@ -1,3 +1,8 @@
+/**
+ * Confines a tenant to its own streams. A tenant uses stream names and topics of its own, which have a tenant prefix in
+ * the cluster. Each `TenantCall` here adds the prefixes to the input of one operation, and strips them from its output.
+ * The checks limit what a tenant may define.
+ */
 import type { Tenant } from '../../cluster/access/tenant.js';
 import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
 import { ClusterError } from '../../base/errors.js';
@@ -40,7 +45,10 @@ export function checkTenantStreamCount(
   throw new ClusterError('too-large', `name: a tenant can have ${streamsMax} streams: see scalebus stream remove`);
 }
 
-/** Converts a tenant's settings to those of the stream in the cluster: maps its topics, and caps its size. */
+/**
+ * Converts a tenant's settings to those of the stream in the cluster: maps its topics, and sets its size limit to the
+ * smaller of `bytes` and the tenant's maximum.
+ */
 export function toClusterStream(
   settings: StreamSettings,
   { name, streamBytesMax }: Tenant,

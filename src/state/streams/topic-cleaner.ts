@@ -6,7 +6,8 @@ import type { NewestPerTopic } from './reading/newest-per-topic.js';
 const checkEvery = 10_000;
 
 /**
- * Compacts the log of a stream that retains only the newest records of each topic. The files are rewritten once as many
+ * Compacts the log of a stream that retains only the newest records of each topic (`retention.eventsPerTopic`). It runs
+ * on the leader, and `newest` is the index that says which records are retained. The files are rewritten once as many
  * records have been added as are retained. So each record is copied about once, and the disk holds about twice the
  * retained data.
  */

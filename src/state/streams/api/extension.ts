@@ -5,8 +5,9 @@ import type { StreamDefinition } from '../api.js';
 import type { NodeStreams } from '../node-streams.js';
 
 /**
- * The extension that transfers records between clusters. It starts and stops with the streams, because it must protect
- * their records before retention can delete them.
+ * The hooks through which the edge feature, which transfers records between clusters, plugs into streams. It starts and
+ * stops with the streams, because it must protect records that the hub does not have yet before retention can delete
+ * them.
  */
 export interface StreamsExtension {
   /** The name of this node as an edge. */

@@ -6,8 +6,9 @@ import type { StreamDefinition } from '../api.js';
 type Retained = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 
 /**
- * Describes the records that a change of the definition would delete. The returned `limits` are the previous ones, for
- * one partition.
+ * Describes the records that a change of the definition would delete, so that the user can be warned. `what` is the
+ * noun for them in the descriptions. The returned `limits` are the previous ones, for one partition, which the grace
+ * period keeps applying on disk so that the change can be undone.
  */
 export function findRetentionLoss(before: Retained, after: Retained, what = 'records'): DataLoss {
   const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
@@ -20,6 +21,9 @@ export function findRetentionLoss(before: Retained, after: Retained, what = 'rec
   return { texts, limits: toLimits(before, before.partitions ?? 1) };
 }
 
+/**
+ * Returns the limits of one of `partitions` partitions. `untilAcknowledged` becomes a limit of 0 acknowledged records.
+ */
 function toLimits({ retention = {}, whenFull }: Retained, partitions: number): RetentionLimits {
   const { ageMs, eventsPerTopic, untilAcknowledged } = retention;
   // With `whenFull: refuse`, nothing is deleted at these limits.

@@ -1,3 +1,7 @@
+/**
+ * Finds and removes the streams of tenants. A `TenantSearch` collects the data that tenants have in all features, each
+ * item with its size and a function that deletes it.
+ */
 import type { FeatureHost, FeatureRef } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
@@ -9,8 +13,9 @@ import { strictStreamsPath } from './strict-replicas.js';
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
 /**
- * Adds the streams of tenants to a search, including those whose nodes are offline. Consumers and replicas are removed
- * with their stream.
+ * Adds the streams of tenants to a search, including those whose nodes are offline. `what` names this kind of data in
+ * the result, and `tenantOf` returns the tenant of a stream that belongs to it. Consumers and replicas are removed with
+ * their stream.
  */
 export async function searchStreams(
   host: FeatureHost,

@@ -6,7 +6,10 @@ import { capacityMetrics } from './capacity-metrics.js';
 
 type CapacityParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
 
-/** The purpose of an index: `eventsPerTopic` (`topics`), `expect`, or deduplication (`ids`). */
+/**
+ * The purpose of an index. `topics` has the records that `eventsPerTopic` retains, `expect` the newest sequence of each
+ * topic for conditional appends, and `ids` the recent record ids for deduplication.
+ */
 export type IndexKind = 'topics' | 'expect' | 'ids';
 
 /** An index that uses a part of the heap budget. */
@@ -25,9 +28,10 @@ const descriptions: Readonly<Record<IndexKind, { readonly name: string; readonly
 };
 
 /**
- * The heap budget that the indexes of all leaders and followers of a node share. When it is exceeded, the largest index
- * evicts its oldest entries. Rejecting records would not work: a follower or a stream that is opening cannot reject its
- * records, and one flood would lock out all later topics.
+ * The heap budget that the in-memory indexes of all streams on a node share, so that a flood of topics or ids cannot
+ * exhaust the heap. When it is exceeded, the largest index evicts its oldest entries; `descriptions` says what that
+ * costs the user. Rejecting records would not work: a follower or a stream that is opening cannot reject its records,
+ * and one flood would lock out all later topics.
  */
 export class IndexCapacity {
   readonly #parts: CapacityParts;

@@ -32,8 +32,13 @@ const entriesMax = 8_000_000;
 const evictionStepBytes = 1024 * 1024;
 
 /**
- * The entries of one index, with their heap usage. They are evicted in insertion order. Keys MUST come from
- * `shortenKey`.
+ * The map behind an in-memory index of a stream, from a topic or a record id to sequences. Clients choose those keys,
+ * so the table charges its heap usage to the node's `IndexCapacity`, and evicts entries in insertion order when memory
+ * is short.
+ *
+ * An eviction loses no records. Depending on the index, a late duplicate is stored again, an append with `expect` has
+ * to read the log, or readers get more records of a topic than `eventsPerTopic` allows. Keys MUST come from
+ * `shortenKey`, which bounds their length.
  */
 export class IndexTable<Value> implements CapacityUser {
   readonly stream: string;

@@ -20,8 +20,9 @@ const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeS
 const replicaNamesBytes = 512;
 
 /**
- * Tracks the heap that the streams of one node use. Only new streams and larger definitions are refused, so stored
- * streams always open.
+ * Admission control for stream definitions. It estimates the heap that the streams of one node use, and refuses a
+ * definition that would bring the node close to its heap limit. Only new streams and larger definitions are refused, so
+ * stored streams always open.
  */
 export class StreamCapacity {
   readonly #parts: CapacityParts;
@@ -102,7 +103,10 @@ export class StreamCapacity {
   }
 }
 
-/** Estimates the heap bytes of a stream. A follower counts as much as a leader, because it may become one. */
+/**
+ * Estimates the heap bytes of a stream. `isHere` is true if this node has a replica. A follower counts as much as a
+ * leader, because it may become one.
+ */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
   // The patterns of sources are not expanded.

@@ -1,3 +1,4 @@
+/** The text output of the commands `scalebus stream` and `scalebus consumer`. */
 import pc from 'picocolors';
 import { timeToText } from '../../../base/date-text.js';
 import { toJson } from '../../../base/plain-json.js';

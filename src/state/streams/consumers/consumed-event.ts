@@ -11,7 +11,11 @@ import { findGivenMs } from '../../../config/given-time.js';
 /** Longest redelivery delay that a program may request: about 23 days, just below the limit of a timer. */
 const laterMsMax = 2_000_000_000;
 
-/** An event that a consumer has delivered, with the methods that settle it. */
+/**
+ * The event object that a program gets from a consumer. Its methods _settle_ the event, which reports the result to the
+ * stream's leader: `done` acknowledges it, `later` requests a redelivery, and `never` sends it to the dead-letter
+ * stream. `stillWorking` only restarts its `ackWait` deadline.
+ */
 export class ConsumedEvent implements Delivery {
   readonly topic: string;
   readonly value: unknown;
@@ -42,9 +46,9 @@ export class ConsumedEvent implements Delivery {
   }
 
   /**
-   * Keeps extending the `ackWait` deadline of an event that the program has not seen yet, so that it does not use up
-   * its attempts. This ends after `maxMs`, or when the returned function is called. If that function gets `isTaken`
-   * false, the event is handed back for another member.
+   * Extends the `ackWait` deadline of an event every `renewMs`, so that it does not use up its attempts before the
+   * program has seen it. This ends after `maxMs`, or when the returned function is called. Pass that function true if
+   * the program takes the event, or false to hand it back for another member of the consumer.
    */
   static hold(
     event: StreamEvent,

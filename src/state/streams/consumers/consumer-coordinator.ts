@@ -64,7 +64,8 @@ export interface ConsumerParts {
 
 /**
  * Runs one consumer on the leader of its stream. `HostedStream` creates it, and programs on any node `join` it as
- * members.
+ * members, which share its events. A member _settles_ an event by reporting it as done, to be retried, or given up. An
+ * event is _open_ from when it is read until it is finished.
  *
  * `ConsumerMachine` decides which member gets which event. This class is its driver: it reads the log, sends
  * deliveries, applies settlements, stores the state and writes dead letters. Changes are batched into one `#run` per
@@ -194,7 +195,7 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Returns the values for the metrics. If the oldest event is not in memory, its age appears only in the next reading.
+   * Returns the values for the metrics. If the oldest event is not in memory, its age appears only in the next call.
    */
   reading(): Reading<'stream' | 'consumer'> {
     void this.#findOldest();
@@ -206,7 +207,11 @@ export class ConsumerCoordinator {
     };
   }
 
-  /** Adds a member. `takesTurns` says that it supports `Deliveries.needsTurn`, which earlier releases do not. */
+  /**
+   * Adds a member with the options `given` of its program. `sink` receives its events. `takesTurns` is true if the
+   * member can run an event that is suspected of a crash while nothing else runs in its process, which earlier releases
+   * cannot.
+   */
   join(sink: MemberSink, given: ConsumerSettings, takesTurns: boolean): MemberPort {
     const removeOptions = this.#options.add(given);
     const id = (this.#lastMember += 1);
@@ -338,6 +343,10 @@ export class ConsumerCoordinator {
     } else machine.done(sequence, this.#effects);
   }
 
+  /**
+   * Writes the state and its notes. `isLast` is true at an orderly stop, when the events in flight need not be counted
+   * as possible causes of a crash.
+   */
   #save(isLast = false): void {
     const { states, clock } = this.#parts;
     const notes = this.#machine.notes(this.#now(), isLast);

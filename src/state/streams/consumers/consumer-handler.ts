@@ -56,8 +56,9 @@ type Waiter = (sequence: number, attempt: number, result: PromiseLike<unknown>, 
 let waiterCount = 0;
 
 /**
- * Implements `StreamConsumer.handle`: calls a program's handler for each event of a consumer. The event is settled as
- * done if the handler succeeds, and is retried later if it throws.
+ * Implements `StreamConsumer.handle`: calls a program's handler for each event of a consumer, and _settles_ the event,
+ * which reports the result to the stream's leader. The event is done if the handler succeeds, and is retried later if
+ * it throws. A `MemberSession` is the connection to the leader.
  *
  * The credit of the session limits the concurrency, and is renewed when the leader has responded to a settlement.
  * Delivery also pauses while the values in running handlers exceed their share of the heap. After `stop`, events that
@@ -157,6 +158,10 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     void this.stop();
   }
 
+  /**
+   * Receives the names of the async functions that await the stop of the node. The stop does not wait for a handler
+   * among them, because that would deadlock.
+   */
   awaitedBy(names: readonly string[]): void {
     const own = names.find((name) => this.#waiterNames.has(name));
     if (own === undefined) return;

@@ -1,3 +1,8 @@
+/**
+ * Validates, completes and compares the options of a consumer. The leader stores them with the consumer, and a later
+ * version of the program may bring other ones. The stored form therefore has a history: the original options, and how
+ * far the consumer got on topics that it no longer has.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { read } from '../../../config/read.js';

@@ -39,8 +39,9 @@ export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, la
 }
 
 /**
- * Reads a log and offers its events to a `ConsumerMachine`, as many as the machine accepts. It retains the bytes of
- * unfinished events, and beyond those at most a few read buffers.
+ * Reads a stream's log for one consumer on the leader, and offers the events that match its topics to the
+ * `ConsumerMachine`, which assigns them to programs. It offers as many as the machine accepts. It retains the bytes of
+ * open (read but unfinished) events for their deliveries, and beyond those at most a few read buffers.
  */
 export class ConsumerReader {
   /** The record of each open event, the oldest first. */

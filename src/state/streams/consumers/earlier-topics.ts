@@ -1,3 +1,10 @@
+/**
+ * Lets a consumer change its `topics` without skipping or repeating events. A single position is not enough for that:
+ * after a deploy drops a topic and a rollback adds it again, the position is past that topic's unhandled events. So
+ * each change stores a _progress entry_ with the former patterns, the position reached on them, and their open
+ * (unfinished) events. The consumer rewinds as far as its new topics need, and skips the events that an entry shows as
+ * finished.
+ */
 import { patternsOverlap } from '../../../cluster/bus/machine/pattern-overlap.js';
 import { topicToSegments } from '../../../base/topic.js';
 import type { ConsumerState, OpenWork } from '../machine/consumer-machine.js';

@@ -1,6 +1,9 @@
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 
-/** A member of a consumer on this node, as `ExclusiveTurns` controls it. */
+/**
+ * One handler or `for await` loop of a consumer on this node, as `ExclusiveTurns` controls it. An event is _unsettled_
+ * until the member has reported its result to the stream's leader.
+ */
 export interface LocalMember {
   /** True while the member's program has unsettled events. */
   readonly isBusy: boolean;
@@ -19,9 +22,10 @@ export interface LocalMember {
 const waitMsMax = 30_000;
 
 /**
- * Runs events that are suspected of crashing the process in isolation. Such an event may kill the process, or die
- * because another one does. It therefore gets an exclusive turn, in which no other event of any consumer runs on the
- * node. Between two turns, the ordinary events that have waited are started.
+ * Runs events that are suspected of crashing the process in isolation. When a process crashes, any event that it was
+ * handling may be the cause, and only the guilty one should go to the dead-letter stream. The last attempt of such an
+ * event therefore gets an exclusive _turn_, in which no other event of any consumer runs on the node. Between two
+ * turns, the ordinary events that have waited are started.
  */
 export class ExclusiveTurns {
   readonly members: Set<LocalMember> = new Set();
