@@ -1,6 +1,6 @@
 /** A program's consumer handler or `for await` loop, which a stopping node drains and waits for. */
 export interface RunningConsumer {
-  /** Number of events that the program has received and whose settlement is not stored yet. */
+  /** Number of events that the program has received and whose result the stream's leader has not stored yet. */
   readonly openCount: number;
   /** Stops taking new events. */
   drain(): void;

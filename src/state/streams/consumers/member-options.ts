@@ -9,9 +9,10 @@ import { type ConsumerSettings, hasSameOptions } from './consumer-options.js';
 const holdMs = 5000;
 
 /**
- * Decides which options a consumer uses while its members run different versions of a program. The current options stay
- * while any member agrees with them, and for `holdMs` longer. Then the options of the oldest member are adopted. They
- * thus change once per deploy, and once per rollback.
+ * Decides which options a consumer uses while its members, the programs that have joined it, run different versions
+ * during a rolling deploy. It runs on the stream's leader. The current options stay while any member agrees with them,
+ * and for `holdMs` longer. Then the options of the oldest member are adopted. They thus change once per deploy, and
+ * once per rollback.
  */
 export class MemberOptions {
   readonly #clock: Clock;

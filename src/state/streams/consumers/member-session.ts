@@ -58,14 +58,15 @@ const warnAgainMs = 60_000;
 
 /**
  * The client side of a consumer: the membership of one program, on the node of that program. `ConsumerHandler` and the
- * `for await` iterator each own one. It joins the consumer at the stream's leader, forwards credit, decodes deliveries,
- * and sends settlements in batches.
+ * `for await` iterator each own one, and are its _user_. It joins the consumer at the stream's leader, forwards credit,
+ * decodes deliveries, and sends settlements (the results of handling events) in batches.
  *
  * A session is joining (no `#port`), joined, or stopped. After any error that is not final, it drops its queued events
  * and rejoins, and the leader redelivers all that were unsettled. Callbacks from an earlier join are ignored.
  *
  * Events reach the user in delivery order. They are queued while the user is full, a large record is being decoded, or
- * `ExclusiveTurns` holds back the node's events.
+ * `ExclusiveTurns` holds back the node's events. It does that for an exclusive _turn_, in which one event that is
+ * suspected of crashing the process runs alone.
  */
 export class MemberSession implements LocalMember {
   readonly #request: ConsumerRequest;
@@ -249,8 +250,8 @@ export class MemberSession implements LocalMember {
   }
 
   /**
-   * Leaves the leader after an error and schedules a rejoin. A final error ends the session, unless `mayBeTemporary` says
-   * that it may be temporary.
+   * Leaves the leader after an error and schedules a rejoin. An error in `finalCodes` ends the session instead, unless
+   * `mayBeTemporary` is set.
    */
   #disconnect(error: ClusterError, mayBeTemporary = false): void {
     if (this.#isStopped) return;

@@ -105,7 +105,11 @@ export class NodeConsumer implements StreamConsumer {
  */
 const unsettledMax = 100_000;
 
-/** The iterator behind `for await` on a consumer. It requests one event from the leader for each call of `next`. */
+/**
+ * The iterator behind `for await` on a consumer. It requests one event from the leader for each call of `next`. The
+ * program settles each event itself, by calling `done`, `later` or `never`. The iterator tracks the unsettled ones, so
+ * that a stopping node can wait for them.
+ */
 class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningConsumer {
   readonly #request: ConsumerRequest;
   readonly #logger: NodeStreamParts['logger'];

@@ -15,8 +15,10 @@ export const trimHoldKey = '$hold';
 const holdMs = 60_000;
 
 /**
- * Prevents the trimming of acknowledged records while a program waits to join a consumer that still has other topics.
- * That consumer skips events which the program needs.
+ * Suspends the deletion of acknowledged records (`retention.untilAcknowledged`) during a deploy that changes the topics
+ * of a consumer. The new program cannot join while the old one still uses the consumer. Meanwhile the consumer skips
+ * the events on the new topics, so they would count as acknowledged and be deleted. `onEnd` is called when the hold
+ * expires.
  */
 export class TrimHold {
   readonly #table: StateTable;

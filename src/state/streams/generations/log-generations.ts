@@ -38,9 +38,10 @@ const generationsKey = '$lives';
 const generationsMax = 1000;
 
 /**
- * The generations of a stream's log. A restored or copied disk reuses sequences for new records, so streams that
- * collect this one identify a record by its generation and its sequence. The current generation is stored only with its
- * first record, so that a stream can open on a full disk.
+ * The generations of a stream's log: each opening by a leader begins a new one with a random id. A restored or copied
+ * disk reuses sequences for new records, so streams that collect this one as a source identify a record by its
+ * generation and its sequence. The current generation is stored only with its first record, so that a stream can open
+ * on a full disk.
  */
 export class LogGenerations {
   readonly #stream: string;

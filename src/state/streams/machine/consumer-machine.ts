@@ -40,7 +40,7 @@ export interface ConsumerState {
 
 /** Additional stored state of an open event. Most events need none. */
 export interface WorkNote extends OpenWork {
-  /** How often a member was lost while it had the event; see `WorkItem.crashes`. */
+  /** How often a member was lost while it had the event, since a handler last reported a result for it. */
   readonly crashes: number;
   /** The remaining delay before the next delivery. */
   readonly restMs: number;
@@ -55,18 +55,23 @@ export interface ConsumerPast {
 }
 
 /**
- * Decides which member of a consumer gets which event, and when an event is redelivered. It does no I/O:
- * `ConsumerCoordinator` drives it. `WorkItem.state` lists the states of an event.
+ * Decides which member of a consumer gets which event, and when an event is redelivered. A _member_ is one handler or
+ * loop of a program, identified by a number. The class does no I/O: `ConsumerCoordinator` drives it on the stream's
+ * leader.
  *
- * The driver reads the stream and offers events in order, at most `wanted` at a time. Events of one key are delivered
- * one at a time, so they stay in order across members and redeliveries. An event is redelivered if it is not settled
- * within `ackWaitMs`, or if its member leaves. After `attemptsMax` deliveries it goes to the dead-letter stream. A late
- * acknowledgement of an earlier delivery counts.
+ * The driver reads the stream and offers events in order, at most `wanted` at a time. An offered event is _open_ until
+ * it is finished. It is `queued` for a member, `behind` an earlier event of its key, `flying` to or at a member,
+ * `resting` until its retry, or `burying` while it is written to the dead-letter stream.
+ *
+ * Events of one key (by default the topic) are delivered one at a time, so they stay in order across members and
+ * redeliveries. An event is redelivered if its result is not reported within `ackWaitMs`, or if its member leaves.
+ * After `attemptsMax` deliveries it goes to the dead-letter stream. A late acknowledgement of an earlier delivery
+ * counts.
  *
  * When a member is lost, any of its events may have crashed it. After a second crash, or for its last attempt, such an
  * event is *isolated*: its member gets no other event. A crash sends an event to the dead-letter stream only if it was
- * isolated. The member's process may run other consumers too, so before the last attempt a member that supports turns
- * reports with `beginTurn` that nothing else runs there.
+ * isolated. The member's process may run other consumers too, so the last attempt waits for an exclusive _turn_ if the
+ * member supports that: it reports with `beginTurn` that nothing else runs there.
  */
 export class ConsumerMachine {
   delivered = 0;
@@ -88,15 +93,16 @@ export class ConsumerMachine {
   #blocked: WorkItem | undefined;
   /** Members that have an isolated event. */
   readonly #isolated = new Set<number>();
-  /** Members that support exclusive turns; see `expectTurns`. */
+  /** Members that can run an event while nothing else runs in their process. */
   readonly #turnMembers = new Set<number>();
   /** Stored notes of events that have not been offered again since the opening. */
   readonly #unoffered: Map<number, WorkNote>;
   readonly #openedAtMs: number;
   readonly #pastEnd: number;
   /**
-   * How many more events from before the opening get `isStoredFirst`. Each start of the leader thus either gets this
-   * far into the stream, or counts the attempt of the event that crashes it.
+   * How many more events from before the opening get `isStoredFirst`, which stores each attempt before its delivery in
+   * case the handler crashes the leader's process. Each start of the leader thus either gets this far into the stream,
+   * or counts the attempt of the event that crashes it.
    */
   #storedFirstLeft: number;
   /** False while no event needs a note, which lets `notes` skip its scan. */

@@ -1,3 +1,7 @@
+/**
+ * The stored form of a consumer's progress. Its _state_ is the position and the open (unfinished) events with their
+ * attempt counts. _Notes_ add the crash count and the remaining retry delay for the few open events that have one.
+ */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import type { ConsumerState, OpenWork, WorkNote } from './consumer-machine.js';
 

@@ -23,7 +23,7 @@ export interface NewRecord {
   readonly head: RecordHead;
   /** The encoded value. */
   readonly value: Uint8Array;
-  /** The newest sequence of the topic that the writer knows. */
+  /** Makes the append conditional: it fails if the topic has a record after this sequence. */
   readonly expect?: number | undefined;
 }
 

@@ -12,7 +12,10 @@ export interface PartitionReplicas {
   readonly electable: readonly string[];
 }
 
-/** The node `to` replaces the follower `from`. Without `from`, `to` is already a follower and becomes the leader. */
+/**
+ * A move of the partition at `index`: the node `to` replaces the follower `from`. Without `from`, `to` is already a
+ * follower and becomes the leader.
+ */
 export interface PartitionMove {
   readonly index: number;
   readonly to: string;

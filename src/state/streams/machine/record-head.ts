@@ -1,7 +1,10 @@
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { headersBytesMax, headersMax, nodeNameBytesMax } from '../../../base/limits.js';
 
-/** The fields that a stream stores for an event besides its topic, time and value. */
+/**
+ * The head of a record: the fields that a stream stores for an event besides its topic, time and value. `id` serves for
+ * deduplication, and consumers handle events with the same `key` in order.
+ */
 export interface RecordHead {
   /** The node that published the event. */
   readonly source: string;

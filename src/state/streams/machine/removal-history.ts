@@ -1,6 +1,9 @@
 /**
- * The tombstone of a removed stream lists the terms that the removing node knew. A replica that missed the removal can
- * thus distinguish records from before it and after it.
+ * Decides whether a replica that missed the removal of its stream may delete its records. It may have acknowledged
+ * records meanwhile, for example on the other side of a network partition.
+ *
+ * A _term_ is a period with one leader and the same followers. The tombstone of a removed stream lists the terms that
+ * the removing node knew, so the replica can distinguish records from before the removal and after it.
  */
 import {
   type ConfirmedMark,
@@ -36,7 +39,8 @@ export function termsToHistory(terms: readonly Term[], remover: string): string 
 
 /**
  * True if a replica has records that may have been acknowledged, and that the removing node never saw. `undefined` if
- * the tombstone does not reach back far enough.
+ * the tombstone does not reach back far enough. `history` comes from the tombstone, and `confirmed` marks how far the
+ * replica knows its records to be confirmed.
  */
 export function hasUnseenRecords(
   { terms, next }: TermHistory,
@@ -70,6 +74,10 @@ function shortenId(id: string): string {
   return id.slice(0, idLength);
 }
 
+/**
+ * Decodes the log of the removing node. If receipts needed that node, it had every acknowledged record of the last
+ * term, so `next` is infinite. Otherwise it is assumed to have had none of them.
+ */
 function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);
   if (!isNotedHistory(parsed)) return undefined;

@@ -2,8 +2,8 @@ import { TimerQueue } from '../../../base/time/timer-queue.js';
 import type { WorkItem } from './work-list.js';
 
 /**
- * Events that wait for their redelivery, earliest first. An event that has left the state `resting` meanwhile is
- * skipped.
+ * The events of a consumer that wait for their retry delay (the state `resting`), earliest first. An event that has
+ * left that state meanwhile, for example by a late acknowledgement, is skipped.
  */
 export class RetryHeap {
   readonly #queue = new TimerQueue<WorkItem>();

@@ -1,4 +1,11 @@
 /**
+ * Pure functions that compare the logs of a stream's replicas by their terms, without reading records. Replication uses
+ * them to elect a leader, and to find the _fork_, the first sequence at which two logs differ. A replica's records from
+ * the fork on are its _tail_. The tail may be truncated only if no writer got a receipt for it; otherwise it must be
+ * merged into the leader's log.
+ */
+
+/**
  * A period in which one leader wrote a stream with the same followers. A record is identified by the id of its term and
  * its sequence.
  */
@@ -126,7 +133,8 @@ export interface Candidate extends TermHistory {
 
 /**
  * True if `left` ranks above `right` in the leader election. The first difference decides: the newer term, more
- * records, no corruption, the `successor` that the last leader has named, the last leader, the smaller name.
+ * records, no corruption (only with `ranksCorruption`), the `successor` that the last leader has named, the last
+ * leader, the smaller name.
  */
 export function isBetterLeader(
   left: Candidate,

@@ -1,3 +1,8 @@
+/**
+ * The intrusive linked lists in which `ConsumerMachine` tracks the unfinished events of a consumer. A _member_ is one
+ * handler or loop of a program, to which the machine delivers events.
+ */
+
 /** One event that a consumer has read and not finished. Its links belong to `WorkList` and `FlightList`. */
 export interface WorkItem {
   readonly sequence: number;
@@ -14,8 +19,8 @@ export interface WorkItem {
    */
   isStoredFirst: boolean;
   /**
-   * True while the event is isolated with a member that has not begun its exclusive turn. Until then, the delivery does
-   * not count.
+   * True while the event, which is suspected of a crash, waits at its member until nothing else runs in that process.
+   * Until then, the delivery does not count.
    */
   needsTurn: boolean;
   /**

@@ -15,6 +15,7 @@ type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger
 /** The operation that is retried for the files of a closed stream. */
 type Goal = 'opened' | 'deleted';
 
+/** A pending retry. `cancel` stops its timer, and `clear` clears its warning. */
 interface Waiting {
   readonly goal: Goal;
   readonly error: unknown;
@@ -29,8 +30,9 @@ const retryMs = 2000;
 const capacityWaitMs = 5000 + retryMs;
 
 /**
- * Tracks streams that were closed for a change or a removal. If the disk refuses to reopen or delete one, it raises a
- * warning and retries.
+ * Completes the change or removal of a stream on this node after the stream was closed for it. If the disk refuses to
+ * reopen or delete the stream, it raises a warning and retries. A removal deletes the log files and the stream's rows
+ * in the state store, and a tombstone lets it resume after a restart.
  */
 export class ClosedStreams {
   readonly listed: ListedRemovals;
@@ -84,7 +86,10 @@ export class ClosedStreams {
     if (!isDone()) throw unstoredRemovalError(name, this.#waiting.get(name)?.error);
   }
 
-  /** Resumes the removals that the previous run did not finish. */
+  /**
+   * Resumes the removals that the previous run did not finish. `isUsed` returns true for a name that belongs to an
+   * existing stream, whose tombstone is only dropped.
+   */
   async resume(isUsed: (name: string) => boolean): Promise<void> {
     const resume = async ([name, logId]: readonly [string, Uint8Array]): Promise<void> =>
       !isUsed(name) && (await this.#isRemovedLog(name, bytesToText(logId)))

@@ -4,8 +4,9 @@ import { RetryingTable } from '../retrying-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
 /**
- * Records the removed unreplicated streams that the registry may still list as sinks, so that their leader can delete
- * those entries even after a crash.
+ * Records the removed unreplicated streams that the registry may still list as sinks. Device reports are not
+ * acknowledged until each listed sink has stored them, so a leftover entry would block them. With these rows, the
+ * former leader can delete such an entry even after a crash.
  */
 export class ListedRemovals {
   readonly #sinks: Sinks | undefined;
