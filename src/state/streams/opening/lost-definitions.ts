@@ -5,8 +5,9 @@ import type { LocalStreamsParts } from '../stream-context.js';
 type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 'directory' | 'concerns' | 'logger'>;
 
 /**
- * Tracks streams whose records are on this node, but whose rows a corrupt state store has lost. Other nodes must not
- * treat them as removed.
+ * Tracks streams whose log files are on this node, but whose definitions a corrupt state store has lost. Such a stream
+ * cannot be opened, so a warning advises the operator to define it again. Until then, other nodes must not treat it as
+ * removed.
  */
 export class LostDefinitions {
   readonly #parts: LostDefinitionsParts;

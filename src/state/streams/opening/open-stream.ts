@@ -5,8 +5,12 @@ import type { LocalStreamsParts } from '../stream-context.js';
 import type { StreamLeader } from '../stream-leader.js';
 
 export interface Opening {
-  /** The start of the period that the stream has not recorded, if it is known; see `StoredStream.stoppedMs`. */
+  /**
+   * When the stream stopped recording events, if its last graceful shutdown stored that. A gap record covers the time
+   * since.
+   */
   readonly stoppedMs: number | undefined;
+  /** Appends an event that a consumer has given up on to its dead-letter stream. */
   readonly bury: AppendDeadLetter;
   readonly isStopped: () => boolean;
 }

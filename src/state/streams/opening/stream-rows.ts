@@ -1,3 +1,4 @@
+/** The rows that describe streams in the node's state store. The records themselves are in log files. */
 import type { Logger } from '../../../base/logger.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';

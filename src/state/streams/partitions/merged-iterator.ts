@@ -19,8 +19,9 @@ interface Waiting<Item> {
 }
 
 /**
- * Merges several iterators, preserving the order of each. It buffers at most one item per source, and ends with the
- * first error.
+ * Merges several iterators, preserving the order of each, so that the partitions of a stream can be read or consumed as
+ * one. It buffers at most one item per source, and ends with the first error. A consumer uses `hold` to keep a buffered
+ * event from timing out, and to hand it back if the program never takes it.
  */
 export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #sources: readonly AsyncIterator<Item>[];

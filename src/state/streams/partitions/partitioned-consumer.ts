@@ -16,7 +16,10 @@ export interface PartitionedConsumerParts {
   readonly clock: Clock;
 }
 
-/** Presents the consumers of all partitions as one consumer. */
+/**
+ * Implements `StreamConsumer` for a partitioned stream. Each partition is an ordinary stream with its own consumer of
+ * this name, and this class presents them as one.
+ */
 export class PartitionedConsumer implements StreamConsumer {
   readonly name: string;
   readonly #parts: PartitionedConsumerParts;
@@ -28,8 +31,8 @@ export class PartitionedConsumer implements StreamConsumer {
   }
 
   /**
-   * Divides `concurrencyMax` among the partitions. If there are more partitions than that, several share one slot and
-   * run in turn.
+   * Divides `concurrencyMax` among the partitions. If there are more partitions than that, several share one
+   * serializer, which runs their events one at a time.
    */
   handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
     const { concurrencyMax = 64, onError } = options;

@@ -17,8 +17,9 @@ const pace = { budget: 'streams', pause: 100 };
 const servedMs = 5000;
 
 /**
- * Merges the readings of partitions, which are given with their index. With `untilNow`, events are ordered by time.
- * Otherwise they are yielded as they arrive, because a quiet partition would block all others.
+ * Implements `read` for a partitioned stream, by reading each of the given `[index, stream]` pairs and merging their
+ * events. With `untilNow`, events are ordered by time. Otherwise they are yielded as they arrive, because a quiet
+ * partition would block all others.
  */
 export function readPartitions(
   partitions: readonly (readonly [number, EventStream])[],

@@ -30,6 +30,7 @@ export interface PartitionAccess {
 /** Implements `EventStream` for a partitioned stream on any node, by routing to its partitions. */
 export class PartitionedStream implements EventStream {
   readonly name: string;
+  /** The partitioning, taken from one partition. `group` is the name of the whole stream. */
   readonly #key: Partition;
   readonly #parts: NodeStreamParts;
   readonly #access: PartitionAccess;

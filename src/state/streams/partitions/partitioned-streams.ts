@@ -152,7 +152,7 @@ export class PartitionedStreams {
     await finishAll(missing.map((partition) => this.#single.create(...partition)));
   }
 
-  /** Applies `NodeStreams.forgetRemoved` to each partition. */
+  /** Drops from the directory those partitions that were removed while this node was offline. */
   async forgetRemoved(group: string): Promise<void> {
     await Promise.all(this.find(group).map(({ name }) => this.#single.forgetRemoved(name)));
   }

@@ -1,3 +1,8 @@
+/**
+ * Supports the read option `after`, with which a reader resumes after the last event that it got. If the stream had two
+ * leaders in a network partition, merging their logs may have given that sequence to another record. The event's time
+ * reveals this, and the reader then gets a gap instead of silently skipping records.
+ */
 import { checkObject, optionError } from '../../../base/option-checks.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { ReadOptions, StreamGap } from '../api.js';

@@ -1,3 +1,7 @@
+/**
+ * Splits the record batches of a log into smaller ones without copying. A _slice_ is the group of records that a reader
+ * decodes in one step, so its size bounds the heap that the decoded events take.
+ */
 import type { LogBatch, RecordBatch } from '../../../io/storage/log.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 
@@ -40,7 +44,10 @@ export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infini
   return batch.body.length <= bytesMax && batch.count <= countMax ? [batch] : [...eachPart(batch, bytesMax, countMax)];
 }
 
-/** Yields the slices, but splits each into single records if `isTight` is true when it is reached. */
+/**
+ * Yields the slices, but splits each into single records if `isTight` is true when it is reached, which means that the
+ * node's readers already hold too many decoded events.
+ */
 export function* toSmallerSlices(
   slices: Iterable<readonly LogBatch[]>,
   capacity: { readonly isTight: boolean },

@@ -13,7 +13,10 @@ const undecodable = Symbol('undecodable');
 /** Decodes the values of records. */
 export type ValueDecoder = Pick<LaneDecoder, 'decode' | 'decodeInSlices'>;
 
-/** Decodes records into events. Use one instance per reading, because it caches data that repeats between records. */
+/**
+ * Decodes the stored records of a stream into the events and gaps that a program gets. Use one instance per reader or
+ * consumer session, because it caches data that repeats between records.
+ */
 export class EventReader {
   readonly #decoder: ValueDecoder;
   readonly #ifUndecodable: 'throw' | 'gap';
@@ -22,7 +25,10 @@ export class EventReader {
   /** The value that `prepare` has decoded ahead. */
   #prepared: { readonly sequence: number; readonly value: unknown } | undefined;
 
-  /** If `readsHeads` is false, heads are not decoded, so the events have no source, headers, id, key or edge. */
+  /**
+   * `ifUndecodable` says whether a value that cannot be decoded throws or becomes a gap. If `readsHeads` is false, the
+   * metadata (head) of records is not decoded, so the events have no source, headers, id, key or edge.
+   */
   constructor(decoder: ValueDecoder, ifUndecodable: 'throw' | 'gap' = 'throw', readsHeads = true) {
     this.#heads = readsHeads ? new RecordHeadReader() : { read: readMissedHead };
     this.#ifUndecodable = ifUndecodable;

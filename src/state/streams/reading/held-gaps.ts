@@ -3,8 +3,9 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
 
 /**
- * Headers that mark a gap during which acknowledgements waited for the stream. No acknowledged event is missing in such
- * a gap.
+ * Headers that mark a gap record as _held_. A stream writes a gap record for a period in which it could not record
+ * events. With replication, device reports are not acknowledged until the stream has them, so no acknowledged event is
+ * missing in a held gap. A history uses the mark to distinguish such a gap from a loss.
  */
 export const heldGapHeaders = { acknowledgements: 'held' } as const;
 

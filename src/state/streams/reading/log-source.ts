@@ -37,15 +37,18 @@ export interface SourceParts {
    */
   readonly syncs?: boolean;
   /**
-   * The generations of the log, for readers that copy it. A record is returned only when its generation is stored, or
-   * it could be read again under another one.
+   * The generations of the log (one for each opening), by which readers that copy it identify records. A record is
+   * returned only when its generation is stored, or it could be read again under another one.
    */
   readonly lives?: LogGenerations | undefined;
   /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
   readonly endError?: () => Error | undefined;
 }
 
-/** Reads a log in chunks, and skips the topics that the reader did not request. */
+/**
+ * Serves one read request from a local log. It returns the records in chunks, still encoded, and skips the topics that
+ * the reader did not request.
+ */
 export class LogSource implements ChunkSource {
   readonly #log: Log;
   readonly #request: ReadRequest;

@@ -18,8 +18,9 @@ function weighList(length: number): number {
 }
 
 /**
- * An index of the newest records of each topic, for streams that retain only those. If a topic is evicted to free heap,
- * all its records count as retained until it has enough new ones.
+ * An in-memory index of the newest `max` records of each topic, for a stream with `retention.eventsPerTopic`. Readers
+ * use it to skip superseded records, and `TopicCleaner` to delete them. If a topic is evicted to free heap, all its
+ * records count as retained until it has enough new ones.
  */
 export class NewestPerTopic {
   readonly #log: Log;

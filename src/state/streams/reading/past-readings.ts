@@ -12,8 +12,13 @@ interface PastReading {
 const readingsMax = 64;
 
 /**
- * Remembers the recent readings of a stream that can be merged after a partition. A reader that continues from its next
- * sequence may now reach the other side, which has different records before that sequence.
+ * Detects that a reader would silently skip records after a network partition. A stream that is not strict can have a
+ * leader on each side, and the two use the same sequences for different records. A reader that continues from its next
+ * sequence may now reach the other leader.
+ *
+ * So this class remembers the recent _readings_ (calls of `read`) on this node, each with the generations of the log
+ * that it read. A generation identifies the records of one opening of a log, so comparing them shows where two logs
+ * diverge.
  */
 export class PastReadings {
   readonly #readings: PastReading[] = [];

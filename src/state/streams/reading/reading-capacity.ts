@@ -15,8 +15,9 @@ export const turnBytes = 65_536;
 const decodedFactor = 64;
 
 /**
- * Limits how much the readings of one node decode concurrently. A value reaches its reader in the turn in which its
- * decoding ends, and only there is it counted or refused. Large records are therefore decoded one at a time, and while
+ * Limits how much the stream readers of one node decode concurrently, because decoded values take far more heap than
+ * their records, and decoding blocks the event loop. A value is counted or refused only when it reaches its reader, in
+ * the turn of the event loop in which its decoding ends. Large records are therefore decoded one at a time, and while
  * readers hold many decoded events (`isTight`), they decode single records.
  */
 export class ReadingCapacity {

@@ -22,7 +22,10 @@ export interface ReadingParts {
   readonly capacity: ReadingCapacity | undefined;
 }
 
-/** Implements `StreamReading`. Each iteration or subscription opens its own source. */
+/**
+ * Implements `StreamReading`, the result of `stream.read()`. Each iteration or subscription opens its own source, which
+ * fetches chunks of encoded records from the stream's leader.
+ */
 export class Reading implements StreamReading {
   readonly #parts: ReadingParts;
 
@@ -49,7 +52,10 @@ export class Reading implements StreamReading {
   }
 }
 
-/** Iterates over the events of a source. It decodes each chunk in slices, and holds the events of at most one slice. */
+/**
+ * Iterates over the events of a source. It decodes each chunk in slices, which are small groups of records, and holds
+ * the events of at most one slice, so that its heap usage is bounded.
+ */
 class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #parts: ReadingParts;
   readonly #source: ChunkSource;

@@ -11,8 +11,9 @@ import { type IndexedRecord, readStored, type StreamIndex } from '../stream-inde
 const filterShare = 1 / 6;
 
 /**
- * An index of the newest sequence of each topic, for appends with `expect`. A topic that was evicted from the heap is
- * looked up in the log, so every result is exact.
+ * An in-memory index of the newest sequence of each topic. An append with `expect` needs it, because it must fail if
+ * its topic has a record after the expected sequence. A topic that was evicted from the heap is looked up in the log,
+ * so every result is exact.
  */
 export class TopicHeads implements StreamIndex {
   readonly ready: Promise<void>;

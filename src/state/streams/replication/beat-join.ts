@@ -12,9 +12,9 @@ const expectedMs = 50;
 const recordsMax = 128;
 
 /**
- * Group commit on the leader of a stream. Nodes send their batches of reports once per beat (20 ms). This class briefly
- * delays a batch until those of the other nodes have arrived, so that they share one write and one sync on each
- * replica. They would otherwise arrive in different turns of the event loop.
+ * Group commit on the leader of a stream. Under load, each node sends its device reports in one batch every 20 ms, an
+ * interval called the _beat_. This class briefly delays a batch until those of the other nodes have arrived, so that
+ * they share one write and one sync on each replica. They would otherwise arrive in different turns of the event loop.
  */
 export class BeatJoin {
   readonly #clock: Clock;

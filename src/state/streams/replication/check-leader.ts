@@ -14,10 +14,13 @@ export interface Witnesses {
 const timeoutMs = 5000;
 
 /**
- * Rejects with `unavailable` if another node may have issued a receipt. A leader that was paused or partitioned does
- * not notice its successor, and would mistake the end of its own log for the end of the stream. A successor must be a
- * listed follower and must be recorded in the registry, so a confirmation from either all followers or the registry is
- * enough.
+ * Verifies that this node still leads a strict stream, before a read reports the end of the stream. Rejects with
+ * `unavailable` if another node may have acknowledged an append.
+ *
+ * A leader that was paused or partitioned does not notice its successor, and would mistake the end of its own log for
+ * the end of the stream. A successor must be a listed follower and must be recorded in the registry, so a confirmation
+ * from either all followers or the registry is enough. A follower confirms if its newest term (period of leadership) is
+ * one that this leader knows.
  */
 export async function checkLeader(
   row: HeldRow,

@@ -16,7 +16,11 @@ interface Waiter {
   readonly reject: (error: ClusterError) => void;
 }
 
-/** Tracks how much of a stream is confirmed (stored on all in-sync replicas), and the writers that wait for more. */
+/**
+ * Tracks on the leader how much of a stream is confirmed (stored on all in-sync replicas), and the writers that wait
+ * for more. Progress has two parts: `next` counts the records, and `revision` counts the changes of the state that is
+ * replicated with them, such as the positions of consumers.
+ */
 export class Confirmations {
   /** Records before this sequence are confirmed; 0 before the first confirmation. */
   next = 0;

@@ -9,7 +9,7 @@ import type { Repairs } from './repairs.js';
 
 /**
  * The log of a replicated stream on its leader. A record counts as stored, and is visible to readers, only when it is
- * confirmed, because a failover may roll back any other record.
+ * _confirmed_, which means that all in-sync replicas have it. A failover may roll back any other record.
  */
 export class ConfirmedLog extends OwnLog {
   /** True once a write has failed with `disk-failed`. A follower should then take over. */
@@ -17,6 +17,7 @@ export class ConfirmedLog extends OwnLog {
   readonly #diskMonitor: DiskMonitor;
   readonly #confirmations: Confirmations;
   readonly #repairs: Repairs;
+  /** The pending local write and its confirmation, which all writers that wait for that write share. */
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
   constructor(held: HeldStream, confirmations: Confirmations, diskMonitor: DiskMonitor) {
@@ -41,8 +42,8 @@ export class ConfirmedLog extends OwnLog {
   }
 
   /**
-   * Reads with `Repairs.readPatiently`. That may wait for an offline replica, so its delay does not count as a hanging
-   * disk.
+   * Like `read`, but waits at corrupt records while a replica that may have them is offline. That delay does not count
+   * as a hanging disk.
    */
   readPatiently(from: number): LogReader {
     return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);

@@ -4,8 +4,9 @@ import type { Confirmations } from './confirmations.js';
 import type { DiskMonitor } from './disk-monitor.js';
 
 /**
- * The state tables (consumers and positions) of a replicated stream on its leader. Changes are collected for each
- * follower, and `stored` waits until they are confirmed.
+ * The state tables (consumers and positions) of a replicated stream on its leader. They are replicated with the
+ * records, so that consumers resume at their positions after a failover. Changes are collected for each follower, and
+ * `stored` waits until they are confirmed, which means that all in-sync replicas have them.
  */
 export class ConfirmedState implements StreamState {
   /** Incremented by each change. */

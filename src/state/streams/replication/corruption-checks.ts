@@ -68,7 +68,10 @@ export class SuccessorCheck {
     this.#parts = parts;
   }
 
-  /** Checks the next part on each replica of a term. Resolves with true when all of them have every record. */
+  /**
+   * Checks the next part on each of `nodes`, the current replicas. `term` identifies the period with this leader and
+   * these followers, and a new one restarts the check. Resolves with true when all of them have every record.
+   */
   async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
     if (term !== this.#term) this.#checked.clear();
     this.#term = term;

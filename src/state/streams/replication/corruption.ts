@@ -1,3 +1,8 @@
+/**
+ * Recognizes corrupt records in the log of a replicated stream, so that they can be replaced with those of another
+ * replica. Corruption has two forms. A log reports records that it cannot read as a `damaged` gap. And a follower,
+ * whose log cannot have holes, stores a _placeholder_ where its leader has sent a gap.
+ */
 import { invariant } from '../../../base/assert.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { GapBatch, LogBatch, LogReader, NewBatch, RecordBatch } from '../../../io/storage/log.js';
@@ -16,8 +21,8 @@ export function createCorruptGap({ first, next }: SequenceRange): GapBatch {
 }
 
 /**
- * Creates a batch that occupies the sequences of records which the leader has lost. It begins with a record without a
- * head.
+ * Creates a placeholder: a batch that occupies the sequences of records which the leader has lost. It begins with a
+ * record that has no topic, metadata or value.
  */
 export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
   const writer = new RecordWriter();

@@ -5,7 +5,10 @@ import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 /** A disk operation that takes this long counts as hanging. */
 const hangMs = 6000;
 
-/** Detects that the disk of a leader is full or hanging. */
+/**
+ * Detects that the disk of a stream's leader is full or hanging, so that the leader can hand the stream over to a
+ * follower whose disk works.
+ */
 export class DiskMonitor {
   readonly #clock: Clock;
   /** Start times of the disk operations in progress, oldest first. */
