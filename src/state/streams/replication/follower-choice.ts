@@ -8,12 +8,15 @@ import type { HeldStream } from './held-stream.js';
 
 type ChoiceParts = Pick<ReplicationParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
-/** Number of recent terms whose replicas are tried first, because they may still have most records. */
+/**
+ * Number of recent terms (periods with one leader and the same followers) whose replicas are tried first, because they
+ * may still have most records.
+ */
 const recentTerms = 3;
 
 /**
- * Chooses the nodes for the followers of a stream. Each replica gets its own zone and host, if there are enough of
- * them.
+ * Chooses the nodes for the followers of a stream, on its leader. Each replica gets its own zone and host, if there are
+ * enough of them. `ReplicationPolicy` calls it, and passes as `active` the nodes that already follow.
  */
 export class FollowerChoice {
   readonly #held: Pick<HeldStream, 'row'>;

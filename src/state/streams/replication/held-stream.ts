@@ -80,9 +80,13 @@ export function describeChange(
 }
 
 /**
- * The storage of one replicated stream on this node: its log, repairs and row (terms and replica id). `StreamReplica`
- * owns it in every role, and serializes the calls that change files. A leader appends through `ConfirmedLog`, and a
- * follower stores updates with `apply`.
+ * The storage of one replicated stream on this node: its log, its repairs and its row. `StreamReplica` owns it in every
+ * role, and serializes the calls that change files. A leader appends through `ConfirmedLog`, and a follower stores
+ * updates with `apply`.
+ *
+ * The _row_ is the replica's metadata in the state store, such as its id and its _terms_, the periods with one leader
+ * and the same followers. _Repairs_ are replacements for corrupt records, fetched from other replicas. A record is
+ * _confirmed_ when all in-sync replicas have it, and a follower is _complete_ when it has all such records.
  *
  * It is either open or closed, and `log` and `repairs` throw while it is closed. Reopening replaces both objects and
  * ends their readers.
@@ -96,7 +100,10 @@ export function describeChange(
 export class HeldStream {
   /** Random id of this run of the replica, which lasts from its start to its stop. */
   readonly run: string;
-  /** Records before this sequence are no longer needed, so followers may delete them; see `ReplicationUpdate.released`. */
+  /**
+   * Records before this sequence were trimmed as no longer needed, so followers may delete them. It excludes records
+   * that the leader has deleted only because of its limits or a full disk.
+   */
   released = 0;
   /**
    * True if the end of the log was found to be incomplete, until this node is a complete follower or the leader again.
@@ -121,7 +128,10 @@ export class HeldStream {
   readonly #mayDropAlone: (isFull: boolean) => boolean;
   /** The leader's oldest sequence, as of its last update. */
   #leaderFirst = 0;
-  /** The grace period of the leader's log, as of its last update. */
+  /**
+   * The grace period of the leader's log, as of its last update: the earlier retention limits, which still apply on
+   * disk after they were lowered.
+   */
   #leaderGrace: LogGrace | undefined;
   /** The argument of the last `keepFrom`. It survives a reopening. */
   #retainedFrom = 0;
@@ -352,7 +362,7 @@ export class HeldStream {
     await this.#trySave({ stopped: { run: this.run, next: this.#log.end } });
   }
 
-  /** Truncates the log, so that its next record gets the sequence `from`; see `Log.cutEnd`. */
+  /** Truncates the log, so that its next record gets the sequence `from`. */
   async truncate(from: number): Promise<void> {
     await this.reopen();
     const { log, repairs } = this;
@@ -471,6 +481,7 @@ export class HeldStream {
     }
   }
 
+  /** True if the disk is low and the stream's limits were lowered, so that deleting records is urgent. */
   get #isShrinking(): boolean {
     return this.#parts.local.owners?.isShrinking(this.#row.stream) === true;
   }

@@ -18,7 +18,10 @@ import type { StrictEntry } from './strict-entry.js';
 export interface Follower {
   readonly name: string;
   readonly sender: ReplicationSender;
-  /** `ReplicaSet` explains the stages, and is the only one to change them. */
+  /**
+   * `filling`: it catches up, and receipts do not wait for it. `joining`: it gets the last part, and receipts wait.
+   * `complete`: it has every confirmed record. Only `ReplicaSet` changes the stage.
+   */
   stage: 'filling' | 'joining' | 'complete';
   /** The response to `open`, once it has arrived. It has the ids by which the registry knows the replica. */
   start: ReplicationStart | undefined;
@@ -53,8 +56,12 @@ type ListState =
 const termStep = { strict: 0, notStrict: 2 };
 
 /**
- * The list of a stream's in-sync followers, and the rule for confirming records. The list is stored in the newest term, and for a strict stream also in
- * the registry. After a failover, the listed nodes are trusted to have every confirmed record.
+ * The list of a stream's in-sync followers on its leader, and the rule for confirming records. A record is _confirmed_,
+ * and its writer gets a _receipt_, when all in-sync replicas have it. After a failover, the listed nodes are trusted to
+ * have every confirmed record.
+ *
+ * The list is stored in the newest _term_, a stretch of the log with one leader and the same followers. A _strict_
+ * stream, which must never have two leaders, also stores it in the registry.
  *
  * | state      | meaning                                                                      | confirms         | next                |
  * |------------|------------------------------------------------------------------------------|------------------|---------------------|
@@ -64,10 +71,11 @@ const termStep = { strict: 0, notStrict: 2 };
  * | `alone`    | The term names no follower. A strict stream is never alone.                  | its own disk     | `stale`             |
  *
  * A takeover is safe because of three invariants, which hold whichever followers are chosen:
- * 1. Each replica that the registry may list has every confirmed record. So a follower is listed only when it is `complete`, and receipts wait for it
- *    until a list without it is stored.
- * 2. A receipt of a strict stream needs a list with a follower, which this leader has written. That write fails after a takeover, and the node that took
- *    over refuses this leader's updates. So a deposed leader confirms nothing, without any lease or clock.
+ * 1. Each replica that the registry may list has every confirmed record. So a follower is listed only when it is
+ *    `complete`, and receipts wait for it until a list without it is stored.
+ * 2. A receipt of a strict stream needs a list with a follower, which this leader has written. That write fails after a
+ *    takeover, and the node that took over refuses this leader's updates. So a deposed leader confirms nothing, without
+ *    any lease or clock.
  * 3. A follower that begins another session, as after its restart, is listed again before the next receipt.
  */
 export class InSyncList {

@@ -11,7 +11,8 @@ const pauseMs = 2000;
 
 /**
  * Raises the replica count of the streams that this node leads to the nodes' `copies` option, once every node with a
- * data directory has that option.
+ * data directory has that option. Existing streams thus become replicated when an operator turns replication on node by
+ * node. A stream whose definition has its own `copies` keeps it.
  */
 export class InheritedReplication {
   readonly #parts: ReplicationParts;

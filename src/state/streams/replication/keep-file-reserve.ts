@@ -4,8 +4,9 @@ import type { ReplicationParts } from './replication-context.js';
 import type { ReplicationUpdate } from './replication-peer.js';
 
 /**
- * Calls `write` for a new replica of a file, or rejects with `disk-full` if that would use the disk's reserve. An
- * upload checks the space on its replicas, but that does not cover a node that receives the file later. A file never
+ * Keeps the replication of uploaded files, each of which is stored as a stream, from filling the disk. Calls `write` to
+ * store `batches` on a new replica, or rejects with `disk-full` if that would use the space that files must leave free.
+ * An upload checks the space on its replicas, but that does not cover a node that receives the file later. A file never
  * drops records to make space.
  */
 export async function keepFileReserve(

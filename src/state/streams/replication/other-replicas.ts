@@ -21,7 +21,9 @@ export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | Waiting
 
 /**
  * A summary of the other nodes' responses to `status`, from which a replica decides whether to take over a stream
- * without a leader. Some fields list node names, and others replica ids (`holder`).
+ * without a leader. Some fields list node names, and others replica ids (`holder`), because a node that loses its disk
+ * keeps its name but gets a new id. A _term_ is a period with one leader and the same followers, and a record is
+ * _confirmed_ once all in-sync replicas have it.
  */
 export class OtherReplicas {
   /** The other nodes of the last term that did not respond. */
@@ -42,7 +44,10 @@ export class OtherReplicas {
   readonly hasLeader: boolean;
   /** The replica ids of the nodes that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
-  /** The ids of the replicas that know their disk is intact; see `Succession.isProven`. */
+  /**
+   * The ids of the replicas that have had every confirmed record at some time since their start, so their disks are
+   * neither restored nor truncated.
+   */
   readonly proven: readonly string[];
   /** Replicas that rank above this node in the leader election. */
   readonly higherRanked: readonly (Candidate & WaitingStatus)[];

@@ -15,8 +15,9 @@ import type { HeldStream } from './held-stream.js';
 import type { Repairs } from './repairs.js';
 
 /**
- * The leader's local view of its log, which does not wait for followers. Readers get repairs in place of corrupt
- * records, and disk errors and hangs are reported to `DiskMonitor`.
+ * The leader's local view of a replicated stream's log, which does not wait for followers. The leader's indexes read
+ * it, because they must include unconfirmed records, and `ConfirmedLog` extends it. Readers get records from other
+ * replicas in place of corrupt ones, and disk errors and hangs are reported to `DiskMonitor`.
  */
 export class OwnLog implements Log {
   /** The id of the stream, which is the same on every leader. */

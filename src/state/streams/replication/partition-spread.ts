@@ -12,8 +12,9 @@ const checkIntervalMs = 2000;
 const settleMs = 30_000;
 
 /**
- * Rebalances partitioned streams. It computes the next move of each stream with `findPartitionMove`, and starts it if
- * this node leads the partition that moves.
+ * Rebalances partitioned streams, so that each node leads and stores about as many of a stream's partitions as the
+ * others. It computes the next move of each stream (`group`) with `findPartitionMove`, and starts it if this node leads
+ * the partition that moves.
  */
 export class PartitionSpread {
   readonly #parts: ReplicationParts;

@@ -7,8 +7,8 @@ import type { ReplicationParts } from './replication-context.js';
 const handoverDelayMs = 2000;
 
 /**
- * Tracks the nodes to which a leader should hand over its stream, because they have work that only a leader can do; see
- * `StreamDirectory.preferAsLeader`.
+ * Tracks the nodes to which a leader should hand over its stream. A node announces itself in the directory as a
+ * _preferred leader_ if it has work that only the leader can do, such as sending the queue of a bridge.
  */
 export class PreferredLeaders {
   /** The preferred leaders. Empty while this node has such work itself. */
@@ -28,8 +28,8 @@ export class PreferredLeaders {
   }
 
   /**
-   * Recomputes `nodes`. It includes `avoided` nodes only if no other node has the work. It is empty on a stopping node,
-   * which has its own handover.
+   * Recomputes `nodes`. It includes `avoided` (degraded) nodes only if no other node has the work. It is empty on a
+   * stopping node, which has its own handover.
    */
   update(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;

@@ -1,7 +1,8 @@
 /**
- * A stopping leader hands the recording of topics over to its follower without a gap. Both subscribe, and then each
- * member publishes a marker. The events of one member stay in order, so both nodes see the same events before its
- * marker. The leader records those, and the follower the rest.
+ * A leader that stops or moves hands the recording of a stream's topics over to its follower without a gap. Both
+ * subscribe, and then each member of the cluster publishes a _marker_, an event on a topic that is unique to this
+ * handover. The events of one member stay in order, so both nodes see the same events before its marker. The leader
+ * records those, and the follower the rest.
  */
 import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';

@@ -18,7 +18,8 @@ const tombstonesMax = 10_000;
 
 /**
  * The tombstones (`RemovalNote`) of removed replicated streams, by stream id. Without them, a node that was offline
- * during a removal would bring the stream back.
+ * during a removal would bring the stream back. A tombstone names the removing node (`by`), and the terms that it knew
+ * (`history`). A _term_ is a period with one leader and the same followers.
  *
  * The class also announces removals to the other nodes, and decides what a replica does when it learns of a removal
  * late. The replica deletes its stream, unless it may have accepted records since the removal. In that case the stream
@@ -198,7 +199,7 @@ export class RemovedStreams {
   }
 }
 
-/** Splits a stored tombstone into its node, history and time. Earlier releases store none of them. */
+/** Splits a stored tombstone into `[removing node, history, time in ms]`. Earlier releases store none of them. */
 function splitNote(note: Uint8Array): readonly (string | undefined)[] {
   return bytesToText(note)
     .split('\n')

@@ -61,8 +61,8 @@ export class Repairs {
   }
 
   /**
-   * Like `read`, but includes the records that a grace period hides. Replicas exchange those too, because any replica
-   * may be the leader after a rollback.
+   * Like `read`, but includes hidden records: those that a lowered retention has discarded, and that stay on disk for a
+   * grace period. Replicas exchange those too, because any replica may be the leader after a rollback.
    */
   readKept(from: number): LogReader {
     return this.#withRepairs(readRetained(this.#log, from), (corrupt) => this.#fetch(corrupt));
