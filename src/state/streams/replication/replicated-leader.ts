@@ -30,9 +30,10 @@ const markMs = 5000;
  * Runs a replicated stream while this node is its leader. `StreamReplica` creates one per takeover, calls `start`, then
  * `tick` periodically, and finally `stop`. It is never reused.
  *
- * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that receipts and readers see only confirmed records.
- * `ReplicaSet` does the replication. The leader announces its term and followers in the directory, appends the records
- * that returning replicas submit (`merge`), and watches its own disk.
+ * It hosts the stream in `LocalStreams` on a `ConfirmedLog`, so that writers and readers see only _confirmed_ records,
+ * which all in-sync replicas have. `ReplicaSet` (`copies`) does the replication. The leader announces its followers and
+ * its _term_, the current period with these followers, in the directory. It also appends the records that only a
+ * returning replica has (`merge`), and watches its own disk.
  *
  * It never steps down by itself. It sets `mustStepDown` when it is deposed, its start or its disk has failed, or a
  * follower should lead instead, and `StreamReplica` then ends it. After `stop`, nothing more is confirmed.
@@ -49,7 +50,10 @@ export class ReplicatedLeader {
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
-  /** Merged records before this sequence count as confirmed; see `#keepMerged`. */
+  /**
+   * Merged records before this sequence count as confirmed even if no follower has them, because their sender has
+   * deleted them.
+   */
   #mergedEnd = 0;
   #entryCheckedAt: number;
   #markedAt: number;
@@ -98,7 +102,10 @@ export class ReplicatedLeader {
     return this.#hasStartFailed || this.copies.inSync.isDeposed || this.mustHandOver || this.#nextLeader !== undefined;
   }
 
-  /** Starts serving the stream immediately. Receipts and readers wait for the first confirmation. */
+  /**
+   * Starts serving the stream immediately. Receipts and readers wait for the first confirmation. `standby` has the
+   * events that this node has buffered during a handover, if there was one.
+   */
   async start(standby: Standby | undefined): Promise<void> {
     const { row } = this.#held;
     const { confirmations } = this;

@@ -36,8 +36,8 @@ import { StreamReplica } from './stream-replica.js';
 import { StrictEntry } from './strict-entry.js';
 
 /**
- * Interval at which each replica checks its role and retries failed steps. One timer serves all streams, and runs only
- * while there are any.
+ * Interval at which each replica checks its role (leader, follower or waiting) and retries failed steps. One timer
+ * serves all streams, and runs only while there are any.
  */
 const checkIntervalMs = 250;
 /** How long `create` waits for the leader of a stream that already exists. */
@@ -51,7 +51,7 @@ const leaveMs = 10_000;
 const settleMsMax = 3000;
 /**
  * How long `open` waits for the directory to name the caller as the leader. The request of a new leader can overtake
- * its claim.
+ * its announcement in the directory.
  */
 const claimWaitMs = 500;
 
@@ -147,7 +147,8 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
       if (isRegisteredByOther(error) && (await this.#waitForLeader(stream))) return;
       throw error;
     }
-    // The stream exists even if no follower catches up in time. The log and `info` report that.
+    // Wait for the first confirmation. The stream exists even if no follower catches up in time, which the log and
+    // `info` report.
     if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 

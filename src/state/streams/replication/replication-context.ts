@@ -36,7 +36,10 @@ export interface ReplicationParts extends Pick<
   /** Reads the free space of this node's disk. Set only if the streams are stored in a data directory. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string, timeoutMs?: number) => ReplicationPeer;
-  /** Makes each member publish an event on this topic. Resolves with the names of the members. */
+  /**
+   * Makes each member publish a marker event on this topic, which shows during a handover where the old leader stops
+   * recording and the new one begins. Resolves with the names of the members.
+   */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
   /** The registry, which only strict streams use. */
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;

@@ -1,3 +1,11 @@
+/**
+ * The messages of the protocol that replicates streams between nodes.
+ *
+ * A _term_ is a period with one leader and the same followers. Comparing the terms of two replicas gives the _fork_,
+ * the first sequence at which their logs differ. A record is _confirmed_ when all in-sync replicas have it. _Hidden_
+ * records were discarded by a lowered retention, but stay on disk for a _grace period_, so that a rollback can restore
+ * them.
+ */
 import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
 import type { LogBatch, LogGrace } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
@@ -67,11 +75,14 @@ export interface LeaderStatus extends TermHistory, FollowerNames {
 export interface WaitingStatus extends TermHistory {
   readonly kind: 'holder';
   readonly id?: string;
-  /** The id of the replica; see `HeldRow.holder`. */
+  /** The random id of the replica, which changes when the node loses its files. */
   readonly holder?: string;
   /** True if the replica's consumers and positions may be incomplete because of corruption. */
   readonly isDamaged?: boolean;
-  /** True if the replica has had every confirmed record at some time since its start; see `Succession.isProven`. */
+  /**
+   * True if the replica has had every confirmed record at some time since its start, so its disk is neither restored
+   * nor truncated.
+   */
   readonly isProven?: boolean;
   /** The node to which this former leader has just handed the stream over. */
   readonly successor?: string | undefined;
@@ -111,7 +122,7 @@ export interface CheckedRange {
 export interface ReplicationRequest extends StreamMetadata {
   /** The name of the leader. */
   readonly home: string;
-  /** The storage format of the stream, omitted if it is 1; see `HeldRow.format`. */
+  /** The storage format of the stream, omitted if it is 1. Format 2 uses features that earlier releases do not know. */
   readonly format?: 2;
   /** Random id of the new session. The follower rejects updates of earlier sessions. */
   readonly session: string;
@@ -120,9 +131,9 @@ export interface ReplicationRequest extends StreamMetadata {
 /** The response to `open`. `next` is the first sequence that the follower needs. */
 export interface ReplicationStart {
   readonly next: number;
-  /** The id of the replica; see `HeldRow.holder`. */
+  /** The random id of the replica, which changes when the node loses its files. */
   readonly holder: string;
-  /** The id of the replica's current run; see `HeldStream.run`. Earlier releases omit it. */
+  /** The random id of the replica's current run, which lasts from its start to its stop. Earlier releases omit it. */
   readonly run?: string;
   /**
    * The follower's disk is low, so it would delete hidden records immediately. Earlier releases omit this, and never
@@ -152,7 +163,7 @@ export interface ReplicationUpdate {
   readonly changes: readonly StateChange[];
   /** All terms. Set in the first update, and when a new term has begun. */
   readonly terms: readonly Term[] | undefined;
-  /** The leader's `HeldRow.confirmed`, set when it has changed. Earlier releases omit it. */
+  /** How far the leader knows the records to be confirmed, set when that has changed. Earlier releases omit it. */
   readonly confirmed?: ConfirmedMark | undefined;
 }
 
@@ -175,7 +186,10 @@ export interface MergeOffer {
 /** The request of a stopping leader that its follower subscribe to the topics of the stream. */
 export interface StandbyRequest {
   readonly stream: string;
-  /** The topic of the markers. Each handover has its own. */
+  /**
+   * The topic of the markers. Each member publishes one such event, and the follower records that member's events after
+   * it. Each handover has its own topic.
+   */
   readonly marker: string;
 }
 

@@ -36,9 +36,12 @@ const moveRetryMs = { disk: 600_000, other: 10_000 };
 const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
 
 /**
- * Decides which nodes should follow a stream, and to which of them the leader should hand over. A wrong choice costs
- * time, but breaks no invariant of `InSyncList`. Normally `FollowerChoice` spreads `copies - 1` followers over zones and
- * hosts. Four situations change that:
+ * Decides which nodes should follow a stream, and to which of them the leader should hand over. `ReplicaSet` carries
+ * the decisions out. A _receipt_, the acknowledgement of an append, waits for all in-sync followers, and only a
+ * _complete_ follower, which has caught up, can be listed as in sync.
+ *
+ * A wrong choice costs time, but breaks no invariant of `InSyncList`. Normally `FollowerChoice` spreads `copies - 1`
+ * followers over zones and hosts. Four situations change that:
  *
  * - A node is *degraded*: its disk is slow, or it was just partitioned. It would delay every receipt, so a strict
  *   stream that is being written *avoids* it. An avoided leader hands over. An avoided follower leaves the in-sync list

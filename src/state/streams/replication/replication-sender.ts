@@ -25,11 +25,19 @@ export function sendableEnd({ first, end }: Log): number {
   return Math.max(first, end);
 }
 
-/** One session in which a leader sends its stream to a follower. It is not reused after an error. */
+/**
+ * One session in which a leader sends its stream to a follower. `ReplicaSet` calls `open` once, and then `send` while
+ * the follower is behind. It is not reused after an error.
+ *
+ * An update carries new records, changes of the state (consumers and their positions), and the _terms_, which are the
+ * periods with one leader and the same followers. _Hidden_ records are those that a lowered retention has discarded,
+ * and that stay on disk for a grace period.
+ */
 export class ReplicationSender {
   readonly node: NodeId;
   /** The follower has stored the records before `next`, and the state up to `revision`. */
   next = 0;
+  /** The counter of state changes that the follower has stored; -1 before the first update. */
   revision = -1;
   readonly #held: HeldStream;
   readonly #state: ConfirmedState;

@@ -11,7 +11,7 @@ const resultAgeMaxMs = 12_000;
 /** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
 const replicaWaitMsMax = 600_000;
 
-/** The complete followers, and those among them that may become the leader. */
+/** The followers that have every confirmed record (`complete`), and the nodes that may become the leader (`able`). */
 interface Followers {
   readonly complete: readonly string[];
   readonly able: readonly string[];
@@ -22,7 +22,7 @@ interface SearchResult {
   readonly atMs: number;
   /** A complete follower with free space. */
   readonly target: string | undefined;
-  /** True if a replica did not respond, or has space but is not complete yet. */
+  /** True if the search may still succeed: a replica did not respond, or has space but has not caught up yet. */
   readonly isOpen: boolean;
 }
 
@@ -51,8 +51,8 @@ export class SpaceSearch {
   }
 
   /**
-   * Decides whether the log may drop records, and starts a new search; see `LogOptions.mayDrop`. A disk that already
-   * refuses records (`isFull`) does not wait for offline replicas.
+   * Called by the log when its disk is nearly full. Decides whether it may drop its oldest records, and starts a new
+   * search. A disk that already refuses records (`isFull`) does not wait for offline replicas.
    */
   mayDrop(isFull: boolean): boolean {
     const result = this.#findResult();

@@ -1,6 +1,7 @@
 /**
- * The rules by which a replica decides whether to take over a stream. For a strict stream, `StrictEntry` makes the
- * final decision.
+ * The rules by which a replica decides whether to take over a stream. `StreamReplica` applies them to its own state and
+ * to the responses of the other nodes. For a strict stream, `StrictEntry` makes the final decision in the registry. A
+ * _term_ is a period with one leader and the same followers, so the nodes of the last term may have the newest records.
  */
 import type { Logger } from '../../../base/logger.js';
 import type { ReplicationParts } from './replication-context.js';
@@ -10,7 +11,7 @@ import type { OtherReplicas } from './other-replicas.js';
 /** A replica's knowledge of its own state. */
 export interface Standing {
   readonly held: HeldStream;
-  /** True if the replica was a complete follower at its last update. */
+  /** True if the replica was an in-sync follower with every confirmed record at its last update. */
   readonly hasAll: boolean;
   /** True if the replica stepped down because of its disk, and has stored nothing since. */
   readonly hasDiskFailed: boolean;
@@ -70,7 +71,10 @@ export function shouldDepose(
   return directory.isPreferredLeader(row.stream) || !directory.findPreferredLeaders(row.stream).includes(leader);
 }
 
-/** True if this node may be missing confirmed records when it takes over, which sets `Term.isDoubtful`. */
+/**
+ * True if this node may be missing confirmed records when it takes over. Its new term is then marked as doubtful, so
+ * that a returning replica submits its additional records instead of truncating them.
+ */
 export function mayMissRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
   const isAlone = ids.length === 0 || missing.length > 0;
   return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));

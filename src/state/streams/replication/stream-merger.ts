@@ -14,8 +14,12 @@ interface Run {
 }
 
 /**
- * Selects those records from the other side of a partition that a stream does not have yet. Both sides can have the
- * same record: from an edge, from a writer that repeated an id, or from an earlier merge.
+ * Deduplicates a merge on the leader. After a network partition, a returning replica submits its records from `fork`
+ * on, the first sequence at which the two logs differ. This class selects those that the stream does not have yet. Both
+ * sides can have the same record: from an edge, from a writer that repeated an id, or from an earlier merge.
+ *
+ * A record is identified by its _origin_: the source log from which it was collected, or else the term (period of
+ * leadership) in which it was written, together with its sequence there.
  */
 export class StreamMerger {
   readonly fork: number;
