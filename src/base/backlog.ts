@@ -1,6 +1,9 @@
 import { ClusterError } from './errors.js';
 
-/** Tracks the total size of each owner's pending work. */
+/**
+ * Limits the total size of the pending work of each owner, such as an account or a tenant, so that one of them cannot
+ * fill a shared queue. The caller chooses the unit of size, for example bytes that wait to be decoded.
+ */
 export class Backlog {
   readonly #sizes = new Map<string, number>();
   readonly #refusal: string;

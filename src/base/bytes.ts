@@ -351,7 +351,7 @@ export class ByteReader {
 /** A shared empty array. */
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
-/** Says whether two arrays have the same bytes. Not for secrets: the time depends on the content. */
+/** True if two arrays have the same bytes. Not for secrets: the time depends on the content. */
 export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
   if (left.length !== right.length) return false;
   for (let index = 0; index < left.length; index += 1) if (left[index] !== right[index]) return false;

@@ -55,9 +55,14 @@ interface Session {
 }
 
 /**
- * The role of this node in one replicated stream. `ReplicatedStreams` routes the calls of other nodes to it, and calls
- * `look` periodically, which compares the role with the directory and corrects it. See docs/internals/replication.md.
+ * The role of this node in one replicated stream: it runs elections, takes over, follows a leader, and steps down.
+ * `ReplicatedStreams` routes the calls of other nodes to it, and calls `look` periodically, which compares the role
+ * with the stream directory and corrects it. See docs/internals/replication.md.
  *
+ * A _term_ is a period with one leader and the same followers. A record is _confirmed_ when all in-sync replicas have
+ * it. A _strict_ stream names its leader and those replicas in a registry entry, so that it never has two leaders.
+ *
+ * The roles:
  * - *waiting*: the node has records, but neither `#leader` nor `#session`. If the stream has no leader, it queries the
  *   other nodes and may take over. If the stream has enough other replicas, it deletes its files.
  * - *follower*: it stores the updates of `#session`.
@@ -149,13 +154,14 @@ export class StreamReplica {
   }
 
   /**
-   * Serves `ReplicationPeer.read`. It bypasses the queue of steps, because a step of this node may be waiting for the caller.
+   * Reads records for another replica that repairs its log. It bypasses the queue of steps, because a step of this node
+   * may be waiting for the caller.
    */
   read(range: SequenceRange): Promise<HeldRecords> {
     return this.#held.read(range);
   }
 
-  /** Serves `ReplicationPeer.check`. */
+  /** Reads and repairs the beginning of a range, for an old replica that wants to delete its files. */
   check(range: SequenceRange): Promise<CheckedRange> {
     return this.#held.repairs.check(range, 8 * updateBytes);
   }
@@ -205,7 +211,7 @@ export class StreamReplica {
     this.#isCheckingRole = false;
   }
 
-  /** Serves `ReplicationPeer.open`: aligns the log with the leader's, and begins a session. */
+  /** Serves a leader's `open` call: aligns the log with the leader's, and begins a session. */
   follow({ home: leader, session, format, ...metadata }: ReplicationRequest): Promise<ReplicationStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
@@ -229,7 +235,7 @@ export class StreamReplica {
     });
   }
 
-  /** Serves `ReplicationPeer.update`. */
+  /** Stores an update from the leader. Rejects unless it belongs to the current session. */
   update(update: ReplicationUpdate): Promise<void> {
     return this.#step(async () => {
       const session = this.#session;
@@ -245,12 +251,14 @@ export class StreamReplica {
     });
   }
 
-  /** Serves `ReplicationPeer.tryDisk`. */
+  /** Resolves if this node's disk accepts a write or, with `needsSpace`, has enough free space to lead the stream. */
   tryDisk(needsSpace: boolean): Promise<void> {
     return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.tryWrite()));
   }
 
-  /** Serves `ReplicationPeer.standBy`. */
+  /**
+   * Subscribes to the stream's topics and buffers their events, because the leader is about to hand over to this node.
+   */
   async standBy(request: StandbyRequest): Promise<void> {
     const { topics } = this.row.definition;
     if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
@@ -260,7 +268,7 @@ export class StreamReplica {
     await this.#standby.ready();
   }
 
-  /** Serves `ReplicationPeer.endRecording`. */
+  /** Completes the handover of the recording: the leader has stored all events that this node will not record. */
   async endRecording(end: RecordingEnd): Promise<void> {
     if (this.#standby?.isEnded !== false) throw this.#refusal();
     await this.#standby.complete(end);
@@ -292,7 +300,7 @@ export class StreamReplica {
     return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(note)));
   }
 
-  /** Serves `ReplicationPeer.dropLate`. Resolves with false if the stream continues. */
+  /** Handles a removal that this node has missed. Resolves with false if the stream continues, because it is in use. */
   removeLate({ id, ...note }: Removal): Promise<boolean> {
     return this.#step(async () => {
       if (id !== this.row.id) throw this.#refusal();
@@ -417,7 +425,10 @@ export class StreamReplica {
     }
   }
 
-  /** Runs the election, and takes over if this node wins. The unresponsive leader `unresponsive` is not queried. */
+  /**
+   * Runs the election, and takes over if this node wins. `isOlder` is true if the announced leader has a younger stream
+   * of the same name. `unresponsive` names a leader that is being deposed, and is not queried.
+   */
   async #runElection(isOlder: boolean, unresponsive?: string): Promise<void> {
     const { clock } = this.#parts;
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;

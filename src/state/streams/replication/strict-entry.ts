@@ -15,13 +15,16 @@ interface Entry {
   readonly id: string;
   /** The leader. */
   readonly home: string;
-  /** The id of the term with which the leader took over. */
+  /** The id of the term with which the leader took over. It is empty in an entry that no takeover has written. */
   readonly term: string;
   /** The ids of the in-sync replicas, which have every confirmed record. */
   readonly holders: readonly string[];
   /** The node of each replica id. Earlier releases omit it. */
   readonly nodes?: Readonly<Record<string, string>> | undefined;
-  /** The `HeldStream.run` in which each replica was listed. A leader of an earlier release drops them when it takes over. */
+  /**
+   * For each replica, the id of its run (the time from its start to its stop) in which it was listed. A leader of an
+   * earlier release drops them when it takes over.
+   */
   readonly runs?: Readonly<Record<string, string>> | undefined;
   /** Set while the leader has not listed its followers yet, and so has issued no receipt. */
   readonly isIdle?: true | undefined;
@@ -89,7 +92,8 @@ export interface Admission {
 /**
  * The registry entry of one strict stream, which keeps the stream from having two histories. The entry names the leader
  * and lists the in-sync replicas. A candidate calls `takeOver`, a leader calls `list` when its followers change, and a
- * follower calls `checkLeader` before it follows.
+ * follower calls `checkLeader` before it follows. A _receipt_ acknowledges an append, whose record is then _confirmed_.
+ * A _term_ is a period with one leader and the same followers.
  *
  * Safety needs no clock:
  * - A receipt needs all listed replicas.
@@ -97,9 +101,10 @@ export interface Admission {
  * - The entry changes only by compare-and-set.
  *
  * Most of the code handles the cases in which the list is not enough. A listed replica may have been restored from a
- * backup, so one that is not *proven* (see `Succession.isProven`) needs the responses of others. A new registry has no
- * entry, so the nodes that may have records must respond. A candidate that has to wait raises a warning with advice. An
- * operator can end the wait by declaring nodes lost, which makes the new term doubtful.
+ * backup. So it needs the responses of others unless it is *proven*, which means that it has had every confirmed record
+ * at some time since its start. A new registry has no entry, so the nodes that may have records must respond. A
+ * candidate that has to wait raises a warning with advice. An operator can end the wait by declaring nodes lost, which
+ * marks the new term as *doubtful*: it may lack confirmed records.
  */
 export class StrictEntry {
   readonly #parts: ReplicationParts;

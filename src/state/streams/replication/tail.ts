@@ -1,4 +1,8 @@
-/** Handles the *tail* of a returning replica: the records at the end of its log that the leader does not have. */
+/**
+ * Handles the *tail* of a returning replica: its records from the *fork* on, the first sequence at which its log
+ * differs from the leader's. The replica must truncate them before it can follow. If a writer may have got a receipt
+ * for them, it first submits them to the leader, which appends them with new sequences.
+ */
 import { invariant } from '../../../base/assert.js';
 import { syncOf } from '../replication-settings.js';
 import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
