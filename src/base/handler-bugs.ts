@@ -1,3 +1,8 @@
+/**
+ * Logs the errors that the handlers of a user's program throw. An unexpected error counts as a _bug_, and is logged
+ * with its stack in the field `handlerStack`, so that the developer can find it. A `ClusterError` is a deliberate
+ * result. One bug can occur for every event, so `StackLimit` keeps it from flooding the log.
+ */
 import type { Clock } from './clock.js';
 import { errorText, isError, readField } from './errors.js';
 import { escapeControls } from './log-text.js';

@@ -1,3 +1,7 @@
+/**
+ * Estimates how much heap a value takes, so that queues and caches can be limited by memory and not only by their
+ * number of items.
+ */
 import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
 
@@ -35,8 +39,8 @@ export function toObjectBytes(value: unknown): number {
 }
 
 /**
- * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `bytesMax` bytes, and
- * follows neither cycles nor class instances.
+ * Like `toHeapBytes`, for a value that a program has created or may have changed. It stops soon after `bytesMax` bytes,
+ * and follows neither cycles nor class instances. `countsBytes` includes the contents of byte arrays.
  */
 export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boolean): number {
   if (typeof value !== 'object' || value === null) return walk(value, 0, countsBytes);

@@ -1,7 +1,9 @@
 /**
- * All limits that are fractions of the heap limit. A share is a ceiling and reserves nothing: it keeps one cause from
- * exhausting the heap. The resident shares fit together, with space for any one burst. All shares together do not fit,
- * so the heap guard also watches the measured heap. See docs/internals/budgets.md.
+ * All memory limits that are fractions (_shares_) of the heap limit, in one table. A share is a ceiling and reserves
+ * nothing: it keeps one cause from exhausting the heap. The resident shares fit together, with space for any one burst.
+ * All shares together do not fit, so the _heap guard_ also watches the measured heap, and refuses new work at the
+ * thresholds at the end of this file. An _owner_ is a party to which memory is charged, such as a login. See
+ * docs/internals/budgets.md.
  */
 import { payloadBytesMax } from './limits.js';
 

@@ -42,7 +42,7 @@ export function isInRange(ip: bigint | undefined, { prefix, freeBits }: IpRange)
   return ip !== undefined && ip >> freeBits === prefix;
 }
 
-/** An IP address without a port as a number. */
+/** Parses an IP address without a port to a 128-bit number; `undefined` if it is not one. */
 export function findIp(host: string): bigint | undefined {
   const octets = /^(?:::ffff:)?(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/i.exec(host)?.slice(1).map(Number);
   if (octets === undefined) return findIpv6(host);

@@ -1,3 +1,7 @@
+/**
+ * Estimates from its source how much heap JSON would take once it is parsed, so that untrusted input can be refused
+ * before `JSON.parse` exhausts the memory.
+ */
 import { finishNow, type Sliced } from './time/slices.js';
 
 /**
